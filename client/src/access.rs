@@ -6,10 +6,11 @@ use crate::sign_in::Channel;
 use crate::{Client, ClientError};
 use phoenixmldb_proto::admin::access_service_client::AccessServiceClient;
 use phoenixmldb_proto::admin::{
-    AddUserRequest, ChangePasswordRequest, CreateCertificateRequest, CreateKeyRequest, CreateKeyResponse,
-    ExportAccessRequest, GetAuthoritiesRequest, ImportAccessRequest, ImportAccessResponse, KeyInfo, ListKeysRequest,
-    ListRolesRequest, ListUsersRequest, RemoveKeyRequest, RemoveRoleRequest, RemoveUserRequest, RequireLoginRequest,
-    RoleInfo, SetRoleRequest, SetUserRequest, UserInfo, WhoAmIRequest, WhoAmIResponse,
+    AddUserRequest, AllowHostsRequest, ChangePasswordRequest, CreateCertificateRequest, CreateKeyRequest,
+    CreateKeyResponse, ExportAccessRequest, ExportAccessResponse, GetAuthoritiesRequest, ImportAccessRequest,
+    ImportAccessResponse, KeyInfo, ListKeysRequest, ListRolesRequest, ListUsersRequest, RemoveKeyRequest,
+    RemoveRoleRequest, RemoveUserRequest, RequireLoginRequest, RoleInfo, SetRoleRequest, SetUserRequest, UserInfo,
+    WhoAmIRequest, WhoAmIResponse,
 };
 use phoenixmldb_tls::{fingerprint, new_key};
 use std::time::Duration;
@@ -188,14 +189,31 @@ impl Client {
         .await
     }
 
-    /// Exports all users, roles and API keys for [`Client::import_access`]. The export contains password hashes, so
-    /// keep it secret.
+    /// Adds trusted hosts, from which requests need no credentials, or removes them. Each is an IP address or a network in CIDR
+    /// notation.
+    pub async fn allow_hosts(&self, networks: &[String], remove: bool) -> Result<MissingNodes, ClientError> {
+        let message = AllowHostsRequest { networks: networks.to_vec(), remove };
+        self.run(None, |channel| {
+            let request = self.request(message.clone());
+            async move { Ok(access(channel).allow_hosts(request).await?.into_inner().missing_nodes) }
+        })
+        .await
+    }
+
+    /// Exports all users, roles and API keys for [`Client::import_access`]. An administrator's export contains password hashes, so
+    /// keep it secret. Other callers receive what [`Client::export_configuration`] describes.
     ///
-    /// Errors: `REFUSED` over an insecure connection.
+    /// Errors: `REFUSED` if the export has hashes and the connection is neither encrypted nor local.
     pub async fn export_access(&self) -> Result<Vec<u8>, ClientError> {
+        Ok(self.export_configuration().await?.access.to_vec())
+    }
+
+    /// Exports the access control and the settings for a backup. It needs `monitor`. Users, roles and API keys are included for a
+    /// user who also has `get` on all containers, and password hashes for an administrator.
+    pub async fn export_configuration(&self) -> Result<ExportAccessResponse, ClientError> {
         self.run(None, |channel| {
             let request = self.request(ExportAccessRequest {});
-            async move { Ok(access(channel).export_access(request).await?.into_inner().access.to_vec()) }
+            async move { Ok(access(channel).export_access(request).await?.into_inner()) }
         })
         .await
     }
@@ -206,7 +224,11 @@ impl Client {
     /// Errors: `REFUSED` if a role exists with different permissions; `INVALID_ARGUMENT` if the data is not a valid
     /// export.
     pub async fn import_access(&self, exported: &[u8], dry_run: bool) -> Result<ImportAccessResponse, ClientError> {
-        let message = ImportAccessRequest { access: exported.to_vec().into(), dry_run };
+        self.import_access_with(ImportAccessRequest { access: exported.to_vec().into(), dry_run, finish: None }).await
+    }
+
+    /// Like [`Client::import_access`], and can end a restore in the same call.
+    pub async fn import_access_with(&self, message: ImportAccessRequest) -> Result<ImportAccessResponse, ClientError> {
         self.run(None, |channel| {
             let request = self.request(message.clone());
             async move { Ok(access(channel).import_access(request).await?.into_inner()) }

@@ -21,7 +21,7 @@ use phoenixmldb_types::Code;
 use std::time::Duration;
 use tonic::Status;
 
-fn restore_client(channel: Channel) -> RestoreServiceClient<Channel> {
+pub(crate) fn restore_client(channel: Channel) -> RestoreServiceClient<Channel> {
     RestoreServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 

@@ -3,11 +3,15 @@
 use crate::binary::{checked, with_media_type};
 use crate::documents::{NewDocument, PutOptions};
 use crate::leader_cache::cluster;
+use crate::node_restore::restore_client;
 use crate::{Client, ClientError};
 use bytes::Bytes;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{MarkAtomicRestoreRequest, MarkRestoreRequest};
-use phoenixmldb_proto::v1::{DocumentInfo, PutDocumentRequest, PutDocumentResponse};
+use phoenixmldb_proto::v1::{
+    DocumentInfo, ListHistoryRequest, ListHistoryResponse, PrepareRestoreRequest, PutDocumentRequest,
+    PutDocumentResponse, PutResult, RestoreVersionsRequest,
+};
 use std::io;
 use tokio::io::AsyncRead;
 
@@ -77,6 +81,54 @@ impl Client {
     ) -> Result<PutDocumentResponse, ClientError> {
         let put = with_media_type(verbatim(container, name, options), media_type)?;
         checked(Box::pin(self.put_stream(put, open)).await?)
+    }
+
+    /// Lists one page of the retained versions of all documents of a container. It needs only the `get` permission.
+    pub async fn list_history(&self, message: ListHistoryRequest) -> Result<ListHistoryResponse, ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(message.clone());
+            async move { Ok(restore_client(channel).list_history(request).await?.into_inner()) }
+        })
+        .await
+    }
+
+    /// Confirms that a container can take [`Client::restore_versions`], and makes its history begin at `oldest_timestamp`.
+    ///
+    /// Errors: `INVALID_ARGUMENT` unless [`Client::mark_atomic_restore`] has marked the container; `UNSUPPORTED` or `REFUSED` while
+    /// nodes run an earlier release.
+    pub async fn prepare_restore(&self, container: &str, oldest_timestamp: Option<u64>) -> Result<(), ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(PrepareRestoreRequest { container: container.to_owned(), oldest_timestamp });
+            async move { restore_client(channel).prepare_restore(request).await.map(drop) }
+        })
+        .await
+    }
+
+    /// Stores versions with their original timestamps. The result of one that the container has already is `DOCUMENT_EXISTS`.
+    pub async fn restore_versions(&self, message: RestoreVersionsRequest) -> Result<Vec<PutResult>, ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(message.clone());
+            async move { Ok(restore_client(channel).restore_versions(request).await?.into_inner().results) }
+        })
+        .await
+    }
+
+    /// Like [`Client::restore_versions`], for one put that has `original` set and may be too large for a batch.
+    pub async fn restore_version(
+        &self,
+        put: PutDocumentRequest,
+        content: Bytes,
+    ) -> Result<PutDocumentResponse, ClientError> {
+        self.put_content(put, content).await
+    }
+
+    /// Like [`Client::restore_version`], but streams the content as in [`Client::put_document_from`].
+    pub async fn restore_version_from<R: AsyncRead + Unpin>(
+        &self,
+        put: PutDocumentRequest,
+        open: impl Fn() -> io::Result<R>,
+    ) -> Result<PutDocumentResponse, ClientError> {
+        self.put_stream(put, open).await
     }
 
     /// Like [`Client::mark_restore`], but only the `restore_*` methods can use the documents of a marked container. To

@@ -56,15 +56,19 @@ fn merge(stacked: &Archive<Input>, scratch_folder: &Path) -> Result<Archive<Inpu
     };
     let manifest = stacked.manifest().clone();
     let file = tempfile::tempfile_in(scratch_folder).map_err(located)?;
-    let mut writer = Writer::new(file, 0).with_scratch_folder(scratch_folder);
+    let mut writer = Writer::new(file, 0)
+        .with_scratch_folder(scratch_folder)
+        .with_configuration(manifest.configuration)
+        .with_secrets(manifest.secrets);
     for (place, container) in manifest.containers.iter().enumerate() {
         writer.begin(container.clone())?;
         for entry in stacked.changes(place) {
             copy(entry?, &mut writer)?;
         }
-    }
-    if let Some(secrets) = manifest.secrets {
-        writer.keep(secrets);
+        writer.begin_history(container)?;
+        for entry in stacked.history(place) {
+            copy(entry?, &mut writer)?;
+        }
     }
     let (file, _) = writer.finish(manifest.source, manifest.since, manifest.containers)?;
     Ok(Archive::open(Input::new(file))?.standing_for(stacked))

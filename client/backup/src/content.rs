@@ -25,6 +25,8 @@ pub struct Entry<R> {
     pub version: u64,
     pub created_ms: u64,
     pub modified_ms: u64,
+    pub replaced_by: u64,
+    pub expired: bool,
     pub metadata: BTreeMap<String, String>,
     pub media_type: Option<String>,
     pub content: Content<R>,
@@ -34,7 +36,18 @@ pub struct Entry<R> {
 impl<R: Read + Seek> Entry<R> {
     /// Error: the media type or the Base64 of a binary document is not valid.
     pub(crate) fn new(document: Document) -> io::Result<Self> {
-        let Document { name, version, created_ms, modified_ms, metadata, media_type, content, deleted } = document;
+        let Document {
+            name,
+            version,
+            created_ms,
+            modified_ms,
+            replaced_by,
+            expired,
+            metadata,
+            media_type,
+            content,
+            deleted,
+        } = document;
         let content = match &media_type {
             Some(media_type) => {
                 MediaType::parse(media_type).map_err(io::Error::other)?;
@@ -42,14 +55,46 @@ impl<R: Read + Seek> Entry<R> {
             }
             None => Content::Text(content),
         };
-        Ok(Self { name, version, created_ms, modified_ms, metadata, media_type, content, deleted })
+        Ok(Self {
+            name,
+            version,
+            created_ms,
+            modified_ms,
+            replaced_by,
+            expired,
+            metadata,
+            media_type,
+            content,
+            deleted,
+        })
     }
 
     /// Reads the whole document into memory, whatever its size.
     pub fn load(self) -> io::Result<Document> {
-        let Self { name, version, created_ms, modified_ms, metadata, media_type, content, deleted } = self;
-        let head =
-            Document { name, version, created_ms, modified_ms, metadata, media_type, content: String::new(), deleted };
+        let Self {
+            name,
+            version,
+            created_ms,
+            modified_ms,
+            replaced_by,
+            expired,
+            metadata,
+            media_type,
+            content,
+            deleted,
+        } = self;
+        let head = Document {
+            name,
+            version,
+            created_ms,
+            modified_ms,
+            replaced_by,
+            expired,
+            metadata,
+            media_type,
+            content: String::new(),
+            deleted,
+        };
         head.with_content(content.into_bytes()?).ok_or_else(|| io::Error::other("the content is not valid UTF-8"))
     }
 }

@@ -19,6 +19,12 @@ pub struct Document {
     pub created_ms: u64,
     #[serde(default, skip_serializing_if = "is_zero")]
     pub modified_ms: u64,
+    /// Only in a history: the version that replaced or deleted this one.
+    #[serde(with = "as_text", default, skip_serializing_if = "is_zero")]
+    pub replaced_by: u64,
+    /// Only in a history: the deletion is that of the container's expiry.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub expired: bool,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub metadata: BTreeMap<String, String>,
     /// Present exactly for a binary document.
@@ -27,8 +33,8 @@ pub struct Document {
     /// XML or JSON, as a read returns it, or the bytes of a binary document in Base64.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub content: String,
-    /// The document was deleted after an earlier layer was written. Only layers have such lines: whoever reads a
-    /// container does not see them.
+    /// The document was deleted after an earlier layer was written. Whoever reads the documents of a container does not
+    /// see such lines. In a history, they have the version of the deletion.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deleted: bool,
 }
@@ -43,7 +49,18 @@ impl Document {
     #[must_use]
     pub fn deletion(name: DocumentName) -> Self {
         let (metadata, content) = (BTreeMap::new(), String::new());
-        Self { name, version: 0, created_ms: 0, modified_ms: 0, metadata, media_type: None, content, deleted: true }
+        Self {
+            name,
+            version: 0,
+            created_ms: 0,
+            modified_ms: 0,
+            replaced_by: 0,
+            expired: false,
+            metadata,
+            media_type: None,
+            content,
+            deleted: true,
+        }
     }
 
     /// Sets the content to what a read has returned. `None`: the content of an XML or JSON document is not UTF-8.

@@ -1,4 +1,4 @@
-//! Reads the documents of a container from all of its layers, in the order of their names.
+//! Reads the documents of a container from all of its layers, in the order of their names, and likewise its history.
 
 use crate::content::Entry;
 use crate::error::BackupError;
@@ -42,10 +42,17 @@ struct Layer<R> {
     files: std::vec::IntoIter<Stored<R>>,
     open: Option<PartReader<R>>,
     next: Option<Entry<R>>,
-    last: Option<DocumentName>,
+    last: Option<(DocumentName, u64)>,
+    /// A name may have several lines, with ascending versions.
+    is_history: bool,
 }
 
 impl<R: Read + Seek> Layer<R> {
+    fn new(files: Vec<Stored<R>>, is_history: bool) -> Self {
+        let volume = files.first().map_or(0, |first| first.volume);
+        Self { volume, files: files.into_iter(), open: None, next: None, last: None, is_history }
+    }
+
     /// Makes `next` the next document of the layer, unless it is set, or the layer is over.
     fn fill(&mut self) -> Result<(), BackupError> {
         while self.next.is_none() {
@@ -58,11 +65,12 @@ impl<R: Read + Seek> Layer<R> {
                 self.open = None;
                 continue;
             };
-            if self.last.as_ref().is_some_and(|last| *last >= document.name) {
+            let line = (document.name.clone(), if self.is_history { document.version } else { 0 });
+            if self.last.as_ref().is_some_and(|last| *last >= line) {
                 let why = format!("document {} is duplicated or out of order", document.name);
                 return Err(BackupError::foreign(&open.part.file, why));
             }
-            self.last = Some(document.name.clone());
+            self.last = Some(line);
             self.next = Some(document);
         }
         Ok(())
@@ -71,15 +79,8 @@ impl<R: Read + Seek> Layer<R> {
 
 impl<R: Read + Seek> Documents<R> {
     pub(crate) fn new(layers: Layers<R>, expected: Option<u64>) -> Self {
-        let layer = |files: Vec<Stored<R>>| Layer {
-            volume: files.first().map_or(0, |first| first.volume),
-            files: files.into_iter(),
-            open: None,
-            next: None,
-            last: None,
-        };
         Self {
-            layers: layers.into_iter().map(layer).collect(),
+            layers: layers.into_iter().map(|files| Layer::new(files, false)).collect(),
             expected,
             has_deletions: false,
             read: 0,
@@ -130,5 +131,48 @@ impl<R: Read + Seek> Iterator for Documents<R> {
         let read = self.read().transpose();
         self.is_over = !matches!(read, Some(Ok(_)));
         read
+    }
+}
+
+/// The history of one container, by name and then oldest first. The iterator ends after the first error.
+pub struct PastVersions<R> {
+    layers: Vec<Layer<R>>,
+    /// The name that is being read, and the deletion before which its history was purged.
+    purged: Option<(DocumentName, u64)>,
+}
+
+impl<R: Read + Seek> PastVersions<R> {
+    pub(crate) fn new(layers: Layers<R>) -> Self {
+        Self { layers: layers.into_iter().map(|files| Layer::new(files, true)).collect(), purged: None }
+    }
+
+    fn read(&mut self) -> Result<Option<Entry<R>>, BackupError> {
+        loop {
+            self.layers.iter_mut().try_for_each(Layer::fill)?;
+            let waiting = self.layers.iter().filter_map(|layer| layer.next.as_ref());
+            let Some(first) = waiting.clone().min_by(|a, b| (&a.name, a.version).cmp(&(&b.name, b.version))) else {
+                return Ok(None);
+            };
+            let (name, version) = (first.name.clone(), first.version);
+            if self.purged.as_ref().is_none_or(|(known, _)| *known != name) {
+                let marks = waiting.filter(|line| line.name == name && line.deleted);
+                self.purged = Some((name.clone(), marks.map(|line| line.version).max().unwrap_or(0)));
+            }
+            let mut latest = None;
+            for layer in &mut self.layers {
+                latest = layer.next.take_if(|next| next.name == name && next.version == version).or(latest);
+            }
+            if self.purged.as_ref().is_some_and(|(_, before)| version >= *before) {
+                return Ok(latest);
+            }
+        }
+    }
+}
+
+impl<R: Read + Seek> Iterator for PastVersions<R> {
+    type Item = Result<Entry<R>, BackupError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.read().inspect_err(|_| self.layers.clear()).transpose()
     }
 }

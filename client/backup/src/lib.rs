@@ -21,7 +21,7 @@
 //! | [`content`] | a document that is read, with its content in memory or as a stream |
 //! | `long_line` | reads a line that is too long for memory |
 //! | `part` | reads one file of documents |
-//! | [`layers`] | reads the documents of a container |
+//! | [`layers`] | reads the documents and the history of a container |
 //! | [`mod@write`] | writes an archive |
 //! | [`earlier`] | what a backup has already, so that only changes are added |
 //! | `entries` | finds the files of an archive |
@@ -32,7 +32,7 @@
 //! | `input` | where an archive is read from |
 //! | [`encryption`] | whole archives in the `age` format |
 //! | [`repository`] | dated archives, their chains and their retention |
-//! | [`secrets`] | users, roles and keys, encrypted |
+//! | [`secrets`] | users, roles and keys, as earlier releases encrypted them |
 //! | [`error`] | why an archive is refused |
 
 #![allow(missing_docs)] // In the modules of the format, most comments would only repeat a name.
@@ -77,7 +77,7 @@ pub use document::Document;
 pub use earlier::{Earlier, Version};
 pub use error::{BackupError, EMPTY_FILE};
 pub use input::Input;
-pub use manifest::{Container, Manifest, Since, Source};
+pub use manifest::{Configuration, Container, Manifest, Since, Source};
 pub use read::Archive;
 pub use secrets::Secrets;
 pub use write::Writer;

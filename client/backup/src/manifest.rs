@@ -5,12 +5,15 @@ use crate::limits::{LAYERS_MAX, PART_BYTES_MAX};
 use crate::secrets::Secrets;
 use crate::volume::{Volume, run_of, total_bytes};
 use phoenixmldb_types::limits::{INDEXES_MAX, SHARDS_MAX};
-use phoenixmldb_types::{ContainerName, HashRange, IndexDefinition, Namespaces, ShardKeyPath, ValidationMode};
+use phoenixmldb_types::{Access, ContainerName, HashRange, IndexDefinition, Namespaces, ShardKeyPath, ValidationMode};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 /// Version of the format. A reader refuses an archive with a higher one.
-pub const FORMAT: u32 = 3;
+pub const FORMAT: u32 = 4;
+
+/// The version of an archive in which no container has a history.
+pub const FORMAT_WITHOUT_HISTORY: u32 = 3;
 
 /// The version of an archive that neither has volumes nor is one.
 pub const FORMAT_WITHOUT_VOLUMES: u32 = 2;
@@ -38,7 +41,10 @@ pub struct Manifest {
     /// Files of containers that were deleted while the backup was taken.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unused: Vec<Part>,
-    /// Users, roles and keys. `None`: nobody has asked for them.
+    /// `None` from releases up to 0.6.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub configuration: Option<Configuration>,
+    /// Users, roles and keys, as releases up to 0.6.0 stored them on request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secrets: Option<Secrets>,
     /// If there are any, they hold all documents.
@@ -47,6 +53,20 @@ pub struct Manifest {
     /// The archive is a volume, with the documents that have these hashes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub range: Option<HashRange>,
+}
+
+/// How a cluster was protected and configured, as far as the account that took the backup could know.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Configuration {
+    /// The cluster had users, whether or not `access` lists them.
+    pub has_users: bool,
+    pub access: Access,
+    pub tls_required: bool,
+    /// By key, as in the configuration file.
+    pub settings: BTreeMap<String, String>,
+    /// The keys of the settings that differed from their defaults.
+    pub changed_settings: BTreeSet<String>,
 }
 
 /// The backup to which an incremental one adds its changes.
@@ -103,7 +123,7 @@ pub struct Container {
     /// Containers with the same group are co-located.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub placement_group: String,
-    /// How long replaced versions are retained. The versions themselves are not in the archive.
+    /// How long replaced versions are retained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -118,6 +138,22 @@ pub struct Container {
     pub digest: Option<u64>,
     /// Files with documents, each layer in the order of names. A document of a later layer replaces, or deletes, that
     /// of the same name in earlier ones. Most containers have one layer.
+    pub layers: Vec<Vec<Part>>,
+    /// `None` if the container keeps no history, and from releases up to 0.6.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history: Option<History>,
+}
+
+/// The versions of a container that had been replaced or deleted, and the deletions.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct History {
+    /// The oldest timestamp that it covers. Versions that ended by then do not count, even if the files have them.
+    #[serde(with = "as_text")]
+    pub oldest: u64,
+    /// The files only add to the history in the base.
+    pub extends_base: bool,
+    /// Each in the order of names and then of versions. If the first line of a name is a deletion, the history before it was purged.
     pub layers: Vec<Vec<Part>>,
 }
 
@@ -147,7 +183,15 @@ pub struct SavedRules {
 
 impl Container {
     pub(crate) fn parts(&self) -> impl Iterator<Item = &Part> {
-        self.layers.iter().flatten()
+        self.layers.iter().chain(self.history_layers()).flatten()
+    }
+
+    pub(crate) fn keeps_history(&self) -> bool {
+        self.history_ms.is_some_and(|ms| ms > 0)
+    }
+
+    pub(crate) fn history_layers(&self) -> &[Vec<Part>] {
+        self.history.as_ref().map_or(&[], |history| &history.layers)
     }
 }
 
@@ -207,8 +251,9 @@ impl Manifest {
             if !names.insert(name) || !ids.insert(container.id) {
                 return refuse("it is listed twice".to_owned());
             }
-            if container.layers.len() > LAYERS_MAX {
-                return refuse(format!("{} layers exceed the limit of {LAYERS_MAX}", container.layers.len()));
+            let layers = container.layers.len().max(container.history_layers().len());
+            if layers > LAYERS_MAX {
+                return refuse(format!("{layers} layers exceed the limit of {LAYERS_MAX}"));
             }
             if container.indexes.len() > INDEXES_MAX {
                 return refuse(format!("{} indexes exceed the limit of {INDEXES_MAX}", container.indexes.len()));

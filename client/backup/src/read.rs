@@ -4,7 +4,7 @@ use crate::content::Entry;
 use crate::entries::{self, Place};
 use crate::error::BackupError;
 use crate::files::Shared;
-use crate::layers::{Documents, Layers, Stored};
+use crate::layers::{Documents, Layers, PastVersions, Stored};
 use crate::limits::MANIFEST_BYTES_MAX;
 use crate::manifest::{Container, FORMAT, MANIFEST, MANIFEST_SUM, Manifest, PART, Part};
 use crate::sha256;
@@ -22,6 +22,8 @@ pub struct Archive<R> {
     sha256: String,
     /// Of each container in the manifest.
     layers: Vec<Layers<R>>,
+    /// The same for their histories.
+    histories: Vec<Layers<R>>,
     /// Of each volume in the manifest, once it is known where the archive is.
     volumes: Vec<VolumeChain>,
 }
@@ -92,17 +94,18 @@ impl<R: Read + Seek> Archive<R> {
             }
             None => Err(BackupError::damaged(&part.file, "it is missing or listed twice")),
         };
-        let mut layers = Vec::new();
+        let (mut layers, mut histories) = (Vec::new(), Vec::new());
         for container in &manifest.containers {
-            let of_layer = |layer: &Vec<Part>| layer.iter().map(&mut find).collect::<Result<Vec<_>, _>>();
-            layers.push(container.layers.iter().map(of_layer).collect::<Result<Layers<R>, _>>()?);
+            let mut of_layer = |layer: &Vec<Part>| layer.iter().map(&mut find).collect::<Result<Vec<_>, _>>();
+            layers.push(container.layers.iter().map(&mut of_layer).collect::<Result<Layers<R>, _>>()?);
+            histories.push(container.history_layers().iter().map(of_layer).collect::<Result<Layers<R>, _>>()?);
         }
         for part in &manifest.unused {
             find(part)?;
         }
         match places.keys().next() {
             Some(name) => Err(BackupError::foreign(name, format!("{MANIFEST} does not list it"))),
-            None => Ok(Self { manifest, sha256, layers, volumes: Vec::new() }),
+            None => Ok(Self { manifest, sha256, layers, histories, volumes: Vec::new() }),
         }
     }
 
@@ -118,6 +121,20 @@ impl<R: Read + Seek> Archive<R> {
         }
         for (container, layers) in self.manifest.containers.iter().zip(&mut self.layers) {
             layers.splice(0..0, base.layers_of(container.id));
+        }
+        for (container, layers) in self.manifest.containers.iter_mut().zip(&mut self.histories) {
+            let Some(history) = container.history.as_mut().filter(|history| history.extends_base) else { continue };
+            let mut earlier = base.manifest.containers.iter().zip(&base.histories);
+            let Some((Container { history: Some(before), .. }, files)) =
+                earlier.find(|(known, _)| known.id == container.id)
+            else {
+                return Err(BackupError::foreign(
+                    MANIFEST,
+                    format!("its base lacks the history of {}", container.name),
+                ));
+            };
+            history.extends_base = before.extends_base;
+            layers.splice(0..0, files.iter().cloned());
         }
         for (chain, earlier) in self.volumes.iter_mut().zip(base.volumes) {
             chain.splice(0..0, earlier);
@@ -137,7 +154,7 @@ impl<R: Read + Seek> Archive<R> {
 
     /// Makes errors about its files name the archive, which is one of many.
     pub(crate) fn named(mut self, path: &Path) -> Self {
-        for Stored { part, .. } in self.layers.iter_mut().flatten().flatten() {
+        for Stored { part, .. } in self.layers.iter_mut().chain(&mut self.histories).flatten().flatten() {
             part.file = format!("{} in {}", part.file, path.display());
         }
         self
@@ -205,6 +222,12 @@ impl<R: Read + Seek> Archive<R> {
     pub fn documents(&self, container: usize) -> Documents<R> {
         let expected = self.manifest.since.is_none().then_some(self.manifest.containers[container].documents);
         Documents::new(self.layers[container].clone(), expected)
+    }
+
+    /// The history of the container at this place in the manifest.
+    #[must_use]
+    pub fn history(&self, container: usize) -> PastVersions<R> {
+        PastVersions::new(self.histories[container].clone())
     }
 
     /// As [`Self::documents`], for all containers in the order of the manifest.

@@ -1,7 +1,7 @@
 //! Volumes: the archives that hold the documents of a backup which the nodes have written.
 //!
 //! ```text
-//! backup.tar                           the manifest, with the settings, the secrets and the checksums of the volumes
+//! backup.tar                           the manifest, with the settings, the users and the checksums of the volumes
 //! backup.tar.volumes/RUN-00001-1.tar   an archive with the documents of one range of hashes
 //! backup.tar.RUN.plan                  only while the backup is unfinished
 //! ```
@@ -68,6 +68,13 @@ fn is_run(text: &str) -> bool {
 pub(crate) fn run_of(file: &str) -> Option<&str> {
     let is_plain = file.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte));
     file.split_once('-').map(|(run, _)| run).filter(|run| is_plain && is_run(run))
+}
+
+/// Whether a path has the form of a volume's. The name of its run is random, so only those who know the backup can name one.
+pub(crate) fn is_volume(path: &Path) -> bool {
+    let is_in_folder = path.parent().and_then(Path::extension).is_some_and(|extension| extension == "volumes");
+    let file = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    is_in_folder && run_of(file).is_some() && file.trim_end_matches(ENCRYPTED).ends_with(".tar")
 }
 
 /// The archive and the run in the name of a plan.

@@ -1,12 +1,15 @@
 //! The side of a node: which tasks it accepts, and how it runs them.
 
-use crate::job::{Cause, JobError};
+use crate::job::containers::caller;
+use crate::job::{Cause, JobError, snapshot};
 use crate::restore::volume::{CheckVolume, StoreVolume};
 use crate::storage::Storage;
 use crate::storage::locations::address;
-use crate::take::volume::{HashVolume, WriteVolume};
+use crate::take::volume::{HashVolume, WriteVolume, foreign_task};
 use crate::tasks::outcome::Failure;
 use crate::tasks::{Context, VolumeTask};
+use crate::volume::is_volume;
+use phoenixmldb_access::Permission;
 use phoenixmldb_bucket::Address;
 use phoenixmldb_types::HashRange;
 use serde::Deserialize;
@@ -95,14 +98,44 @@ impl Task {
         }
     }
 
-    /// Blocks. Error: this node may not, or cannot, use the files of the task.
-    pub fn admit(&self, destinations: &Destinations, storage: &Storage) -> Result<(), JobError> {
+    /// Blocks. Error: the caller may not use this node's storage in this way, or the node may not or cannot use the files.
+    #[phoenixmldb_types::boxed]
+    pub async fn admit<'a>(&'a self, destinations: &'a Destinations, context: Context<'a>) -> Result<(), JobError> {
+        let caller = caller(context.client).await?;
+        let has = |permission| caller.rights.grants().any(|grant| grant.permissions().has(permission));
+        let (is_allowed, needed) = match &self.0 {
+            Kind::Write(_) | Kind::Hash(_) => (has(Permission::Get), "get"),
+            Kind::Check(_) => (has(Permission::Get) || has(Permission::Container), "get"),
+            Kind::Store(_) => (has(Permission::Container), "container"),
+        };
+        if !is_allowed {
+            let why = format!("permission denied: {} needs {needed}", caller.shown());
+            return Err(
+                JobError::new(Cause::Auth, why).next(format!("ask an administrator for a role that grants {needed}"))
+            );
+        }
+        self.check_files(destinations, context.storage)?;
+        match &self.0 {
+            Kind::Write(task) => task.check_plan(context.storage, &snapshot(context.client).await?, &caller),
+            Kind::Hash(_) | Kind::Check(_) | Kind::Store(_) => Ok(()),
+        }
+    }
+
+    /// Names are checked before any file is touched, so the answer says nothing of files that are neither volumes nor plans.
+    fn check_files(&self, destinations: &Destinations, storage: &Storage) -> Result<(), JobError> {
         let paths = match &self.0 {
             Kind::Write(task) => task.paths(),
             Kind::Hash(task) => task.paths(),
             Kind::Check(task) => task.paths(),
             Kind::Store(task) => task.paths(),
         };
+        let volumes = match &self.0 {
+            Kind::Write(task) => task.check_place().map(|()| task.volumes())?,
+            Kind::Hash(_) | Kind::Check(_) | Kind::Store(_) => paths.clone(),
+        };
+        if !volumes.into_iter().all(is_volume) {
+            return Err(foreign_task("it names a file that is not a volume"));
+        }
         if let Some(path) = paths.iter().find(|path| !destinations.allow(path)) {
             let folder = crate::storage::shown(path.parent().unwrap_or(path));
             let why = format!("{folder} is not within the backup destinations of this node");
@@ -157,6 +190,37 @@ mod tests {
         for outside in local.map(path).iter().map(String::as_str).chain(others) {
             assert!(!destinations.allow(Path::new(outside)), "{outside}");
         }
+    }
+
+    #[test]
+    fn a_task_reaches_only_the_volumes_of_its_run() {
+        static NEVER: std::sync::atomic::AtomicBool = std::sync::atomic::AtomicBool::new(false);
+        let root = tempfile::tempdir().unwrap();
+        let path = |name: &str| format!("{}/{name}", root.path().display());
+        let (plan, volume) = ("a.tar.0123456789abcdef.plan", "a.tar.volumes/0123456789abcdef-0001-1.tar");
+        [plan, "a.tar"].iter().for_each(|name| std::fs::write(path(name), "").unwrap());
+        let destinations = Destinations::parse(&[path("")]).unwrap();
+        let storage = Storage::new(Default::default(), std::time::Duration::from_secs(1), &NEVER);
+        let check = |task: serde_json::Value| {
+            Task::parse(&task.to_string()).unwrap().check_files(&destinations, &storage).map_err(|error| error.why)
+        };
+        let write = |plan: &str, file: &str| {
+            let source = serde_json::json!({ "release": "", "clusterId": "", "incarnation": "", "timestamp": "1", "time": "", "nodes": [], "shards": [] });
+            check(serde_json::json!({ "write": { "plan": path(plan), "path": path(file), "source": source,
+                "range": { "first": 0, "last": 1 }, "containers": [], "recipients": [], "since": null, "known": "nothing" } }))
+        };
+        assert_eq!(write(plan, volume), Ok(()));
+        for (plan, file) in [
+            ("a.tar", volume),
+            (plan, "20990101T000000.000Z-full.tar"),
+            (plan, "b.tar.volumes/0123456789abcdef-0001-1.tar"),
+            (plan, "a.tar.volumes/fedcba9876543210-0001-1.tar"),
+            (plan, "a.tar.volumes/0123456789abcdef-0001-1.tar.json"),
+        ] {
+            assert!(write(plan, file).unwrap_err().starts_with("the task is not part of a backup"), "{plan} {file}");
+        }
+        let hash = |file: &str| check(serde_json::json!({ "hash": { "path": path(file), "sha256": "" } })).unwrap_err();
+        assert_eq!(hash("a.tar"), hash("missing.tar"));
     }
 
     #[test]

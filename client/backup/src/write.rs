@@ -9,8 +9,8 @@ use crate::files::Scratch;
 use crate::limits::PART_BYTES;
 use crate::long_line::{CONTENT_BEGIN, CONTENT_END};
 use crate::manifest::{
-    Container, FORMAT, FORMAT_WITHOUT_BINARY, FORMAT_WITHOUT_VOLUMES, MANIFEST, MANIFEST_SUM, Manifest, PART, Part,
-    Since, Source,
+    Configuration, Container, FORMAT, FORMAT_WITHOUT_BINARY, FORMAT_WITHOUT_HISTORY, FORMAT_WITHOUT_VOLUMES, MANIFEST,
+    MANIFEST_SUM, Manifest, PART, Part, Since, Source,
 };
 use crate::secrets::Secrets;
 use crate::volume::Volume;
@@ -32,16 +32,24 @@ pub struct Writer<W: Write> {
     time_s: u64,
     scratch_folder: PathBuf,
     files: usize,
-    /// The number and the layers of each container.
-    containers: Vec<(u64, Vec<Vec<Part>>)>,
-    /// The layer that is being written: its container, and the last name in it.
-    layer: Option<(usize, Option<DocumentName>)>,
+    /// The layers of each container, and those of its history.
+    containers: Vec<(Owner, Vec<Vec<Part>>)>,
+    /// The layer that is being written: its place in `containers`, and its last line.
+    layer: Option<(usize, Option<(DocumentName, u64)>)>,
     /// The file of documents that is being filled.
     open: Option<OpenFile>,
+    configuration: Option<Configuration>,
     secrets: Option<Secrets>,
     has_binary: bool,
     volumes: Vec<Volume>,
     range: Option<HashRange>,
+}
+
+/// What a layer belongs to, by the number of its container.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Owner {
+    Documents(u64),
+    History(u64),
 }
 
 struct OpenFile {
@@ -70,6 +78,7 @@ impl OpenFile {
 pub struct StreamedDocument<'a, W: Write> {
     writer: &'a mut Writer<W>,
     name: DocumentName,
+    version: u64,
     file: OpenFile,
     /// Bytes of a binary document that do not fill a group of Base64 yet.
     unencoded: Vec<u8>,
@@ -92,8 +101,8 @@ impl<W: Write> StreamedDocument<'_, W> {
 
     /// Adds the document to the layer. Errors: as for [`Writer::add`].
     pub fn finish(self) -> Result<(), BackupError> {
-        let Self { writer, name, mut file, unencoded } = self;
-        writer.advance_to(&name)?;
+        let Self { writer, name, version, mut file, unencoded } = self;
+        writer.advance_to(&name, version)?;
         file.append(STANDARD.encode(unencoded).as_bytes())?;
         file.append(CONTENT_END)?;
         file.end_line()?;
@@ -112,6 +121,7 @@ impl<W: Write> Writer<W> {
             containers: Vec::new(),
             layer: None,
             open: None,
+            configuration: None,
             secrets: None,
             has_binary: false,
             volumes: Vec::new(),
@@ -137,17 +147,32 @@ impl<W: Write> Writer<W> {
         Self { range: Some(range), ..self }
     }
 
-    /// The archive is to have these users, roles and keys.
-    pub fn keep(&mut self, secrets: Secrets) {
-        self.secrets = Some(secrets);
+    #[must_use]
+    pub fn with_configuration(self, configuration: Option<Configuration>) -> Self {
+        Self { configuration, ..self }
+    }
+
+    /// For the copy of an archive that release 0.6.0 or an earlier one has written.
+    #[must_use]
+    pub(crate) fn with_secrets(self, secrets: Option<Secrets>) -> Self {
+        Self { secrets, ..self }
     }
 
     /// Begins a container, or its next layer.
     pub fn begin(&mut self, container: Container) -> Result<(), BackupError> {
+        self.begin_layer(Owner::Documents(container.id))
+    }
+
+    /// Begins a layer of a container's history, in which a name has a line for each version, oldest first.
+    pub fn begin_history(&mut self, container: &Container) -> Result<(), BackupError> {
+        self.begin_layer(Owner::History(container.id))
+    }
+
+    fn begin_layer(&mut self, owner: Owner) -> Result<(), BackupError> {
         self.end_file()?;
-        let place = self.containers.iter().position(|(id, _)| *id == container.id);
+        let place = self.containers.iter().position(|(known, _)| *known == owner);
         let place = place.unwrap_or_else(|| {
-            self.containers.push((container.id, Vec::new()));
+            self.containers.push((owner, Vec::new()));
             self.containers.len() - 1
         });
         self.containers[place].1.push(Vec::new());
@@ -157,7 +182,7 @@ impl<W: Write> Writer<W> {
 
     /// Adds a document to the layer that was begun last. Error: its name does not come after that of the one before.
     pub fn add(&mut self, document: &Document) -> Result<(), BackupError> {
-        self.advance_to(&document.name)?;
+        self.advance_to(&document.name, document.version)?;
         self.has_binary |= document.media_type.is_some();
         let file = match &mut self.open {
             Some(file) => file,
@@ -186,15 +211,16 @@ impl<W: Write> Writer<W> {
         fields.extend_from_slice(CONTENT_BEGIN);
         let mut file = OpenFile::new(&self.scratch_folder)?;
         file.append(&fields)?;
-        Ok(StreamedDocument { writer: self, name: head.name, file, unencoded: Vec::new() })
+        Ok(StreamedDocument { writer: self, name: head.name, version: head.version, file, unencoded: Vec::new() })
     }
 
-    fn advance_to(&mut self, name: &DocumentName) -> Result<(), BackupError> {
-        let (_, last) = self.layer.as_mut().expect("a layer was begun");
-        if let Some(last) = last.as_ref().filter(|last| *last >= name) {
+    fn advance_to(&mut self, name: &DocumentName, version: u64) -> Result<(), BackupError> {
+        let (place, last) = self.layer.as_mut().expect("a layer was begun");
+        let line = (name.clone(), if matches!(self.containers[*place].0, Owner::History(_)) { version } else { 0 });
+        if let Some((last, _)) = last.as_ref().filter(|last| **last >= line) {
             return Err(BackupError::Order { name: name.to_string(), last: last.to_string() });
         }
-        *last = Some(name.clone());
+        *last = Some(line);
         Ok(())
     }
 
@@ -239,7 +265,8 @@ impl<W: Write> Writer<W> {
         self.end_file()?;
         let volumes = std::mem::take(&mut self.volumes);
         let format = match (self.range.is_some() || !volumes.is_empty(), self.has_binary) {
-            (true, _) => FORMAT,
+            _ if containers.iter().any(|container| container.history.is_some()) => FORMAT,
+            (true, _) => FORMAT_WITHOUT_HISTORY,
             (false, true) => FORMAT_WITHOUT_VOLUMES,
             (false, false) => FORMAT_WITHOUT_BINARY,
         };
@@ -249,14 +276,22 @@ impl<W: Write> Writer<W> {
             since,
             containers,
             unused: Vec::new(),
+            configuration: self.configuration.take(),
             secrets: self.secrets.take(),
             volumes,
             range: self.range,
         };
-        for (id, layers) in std::mem::take(&mut self.containers) {
+        for (owner, layers) in std::mem::take(&mut self.containers) {
             let layers = layers.into_iter().filter(|files| !files.is_empty());
-            match manifest.containers.iter_mut().find(|container| container.id == id) {
-                Some(container) => container.layers = layers.collect(),
+            let listed = manifest.containers.iter_mut().find_map(|container| match owner {
+                Owner::Documents(id) if id == container.id => Some(&mut container.layers),
+                Owner::History(id) if id == container.id => {
+                    container.history.as_mut().map(|history| &mut history.layers)
+                }
+                Owner::Documents(_) | Owner::History(_) => None,
+            });
+            match listed {
+                Some(listed) => *listed = layers.collect(),
                 None => manifest.unused.extend(layers.flatten()),
             }
         }

@@ -5,7 +5,7 @@
 use phoenixmldb_backup::chain::Chain;
 use phoenixmldb_backup::encryption::{Identities, KeyPair, Recipients};
 use phoenixmldb_backup::limits::{LINE_BYTES_MAX, MERGED_ARCHIVES_MAX};
-use phoenixmldb_backup::manifest::{MANIFEST, MANIFEST_SUM, Node, Shard};
+use phoenixmldb_backup::manifest::{History, MANIFEST, MANIFEST_SUM, Node, Shard};
 use phoenixmldb_backup::{
     Archive, BackupError, Container, Content, Document, Earlier, Input, Manifest, Since, Source, Version, Writer,
 };
@@ -43,6 +43,7 @@ fn container(name: &str, id: u64, documents: &[Document]) -> Container {
         bytes: documents.iter().map(|document| document.content.len() as u64).sum(),
         digest: None,
         layers: Vec::new(),
+        history: None,
     }
 }
 
@@ -52,6 +53,8 @@ fn document(name: &str, content: &str) -> Document {
         version: Timestamp::from_ms(1_767_225_500_000).0 + 1,
         created_ms: 1_767_225_400_000,
         modified_ms: 1_767_225_500_000,
+        replaced_by: 0,
+        expired: false,
         metadata: BTreeMap::from([("billing:note".into(), "line\n\t\"é\"".into())]),
         media_type: None,
         content: content.into(),
@@ -576,4 +579,29 @@ fn a_failing_input_is_never_reported_as_a_damaged_archive() {
             }
         }
     }
+}
+
+#[test]
+fn a_chain_joins_its_histories_without_what_was_purged() {
+    let line = |name: &str, version: u64| Document { version, replaced_by: version + 1, ..document(name, "<v/>") };
+    let last = MERGED_ARCHIVES_MAX as u64 + 3;
+    let mut since = None;
+    let mut archives = Vec::new();
+    for number in 1..=last {
+        let history = History { oldest: 0, extends_base: number > 1, layers: Vec::new() };
+        let container = Container { history: Some(history), ..container("c", 1, &[]) };
+        let mut writer = Writer::new(Vec::new(), 0);
+        writer.begin_history(&container).unwrap();
+        writer.add(&line("kept", number)).unwrap();
+        let purge = Document { version: number, ..Document::deletion(DocumentName::parse("purged").unwrap()) };
+        writer.add(&if number == last - 1 { purge } else { line("purged", number) }).unwrap();
+        assert!(writer.add(&line("purged", number)).is_err(), "a version is written once");
+        let (bytes, manifest) = writer.finish(source(), since, vec![container]).unwrap();
+        since = Some(Since { time: manifest.source.time.clone(), sha256: manifest.sha256() });
+        archives.push(bytes);
+    }
+    let lines = joined(&archives).unwrap().history(0).map(|line| line.unwrap().load().unwrap());
+    let found = Vec::from_iter(lines.map(|line| (line.name.to_string(), line.version, line.deleted)));
+    let purged = [("purged".to_owned(), last - 1, true), ("purged".to_owned(), last, false)];
+    assert_eq!(found, Vec::from_iter((1..=last).map(|version| ("kept".to_owned(), version, false)).chain(purged)));
 }

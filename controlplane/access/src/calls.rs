@@ -162,9 +162,14 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("GetAgeCutoff", Need::Login),
             // Also needs `get` on some container.
             ("PinSnapshot", cluster(Monitor)),
+            ("ListHistory", container(&[Get])),
+            // Only while a restore hides the container, which must not have existed when the restore began.
+            ("PrepareRestore", container(&[Put, Container])),
+            ("RestoreVersions", container(&[Put, Container])),
         ],
     ),
-    // The task makes the calls for documents in the name of its caller.
+    // The task makes the calls for documents in the name of its caller. To use the node's storage, it also needs `get` or `container`
+    // on some container; to write a volume, `get` on all containers of the backup.
     ("phoenixmldb.v1.BackupService", &[("RunVolumeTask", cluster(Monitor))]),
     (
         "phoenixmldb.admin.v1.ClusterService",
@@ -216,7 +221,9 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("CreateCertificate", cluster(Admin)),
             ("RemoveKey", cluster(Admin)),
             ("RequireLogin", cluster(Admin)),
-            ("ExportAccess", cluster(Admin)),
+            ("AllowHosts", cluster(Admin)),
+            // Users, roles and API keys also need `get` on all containers, and password hashes need `admin`.
+            ("ExportAccess", cluster(Monitor)),
             ("ImportAccess", cluster(Admin)),
             // Who does not trust a node yet sends it no login.
             ("GetAuthorities", Need::Nobody),

@@ -75,3 +75,9 @@ pub mod view;
 pub use error::StartError;
 pub use phoenixmldb_controller::link::Link;
 pub use process::Process;
+
+/// A random key for [`config::CallerRules`] of a server that admits only the process which has started it.
+#[must_use]
+pub fn new_private_key() -> String {
+    gate::keys::new_key().2
+}

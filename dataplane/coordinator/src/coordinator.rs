@@ -31,7 +31,7 @@ use phoenixmldb_protocol::kept_trees::KeptTrees;
 use phoenixmldb_protocol::transport::{Read, ShardTransport, TransportError};
 use phoenixmldb_runtime::admission::{QueryAdmission, Slot};
 use phoenixmldb_schema::ValidatorCache;
-use phoenixmldb_shard::{Change, Outcome, ShardCommand};
+use phoenixmldb_shard::{Change, Dates, Outcome, ShardCommand};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::idempotency::IdempotencyKey;
 use phoenixmldb_types::limits::{LEADER_WAIT_MS, TRANSACTION_BYTES_MAX};
@@ -50,6 +50,8 @@ pub struct Coordinator {
     shared: Arc<Shared>,
     /// Puts store their text as it is, because it is restored from a backup.
     is_verbatim: bool,
+    /// The dates that the put had in the cluster of its backup.
+    restored_dates: Option<Dates>,
     /// The request may use a container that an atomic restore has not finished.
     sees_restores: bool,
     /// The container that the request means, whatever its name has stood for at other times.
@@ -125,6 +127,7 @@ impl Coordinator {
         Self {
             shared: Arc::new(shared),
             is_verbatim: false,
+            restored_dates: None,
             sees_restores: false,
             meant_container: None,
             given_timestamp: None,
@@ -263,6 +266,16 @@ impl Coordinator {
         }
         let needed = Permissions::of(&[Permission::Put, Permission::Container]);
         Self { is_verbatim, sees_restores: true, ..self.needing(needed) }
+    }
+
+    /// For one put that keeps the dates of a backup, and is therefore verbatim.
+    #[must_use]
+    pub fn with_restored_dates(&self, restored_dates: Option<Dates>) -> Self {
+        Self { restored_dates, ..self.verbatim_if(restored_dates.is_some()) }
+    }
+
+    pub(crate) fn restored_dates(&self) -> Option<Dates> {
+        self.restored_dates
     }
 
     /// A clone that describes or repairs a container, even while an atomic restore hides its documents.

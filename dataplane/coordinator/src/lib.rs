@@ -72,7 +72,7 @@ pub use control_plane::ControlPlane;
 pub use coordinator::Coordinator;
 pub use documents::deletions::Purged;
 pub use documents::list::{ListRequest, Listed};
-pub use documents::versions::{VersionsPage, VersionsRequest};
+pub use documents::versions::{HistoryRequest, VersionsPage, VersionsRequest};
 pub use documents::{DeleteRequest, DocumentInfo, GetRequest, NewDocument, PutRequest, PutResult, ReadAnswer};
 pub use feed::{FeedEvent, FeedPage, FeedRequest, FeedStart};
 pub use phoenixmldb_protocol::error::CoordinatorError;

@@ -2,7 +2,7 @@
 
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::Read;
-use phoenixmldb_types::{Code, ContainerName, MapContainer, UnfinishedRestore};
+use phoenixmldb_types::{Code, ContainerName, MapContainer, Timestamp, UnfinishedRestore};
 
 pub(crate) fn unfinished(name: &ContainerName, restore: &UnfinishedRestore) -> CoordinatorError {
     CoordinatorError::Control {
@@ -12,6 +12,25 @@ pub(crate) fn unfinished(name: &ContainerName, restore: &UnfinishedRestore) -> C
             restore.backup_time
         ),
         help: "wait for the restore; if it is not running, repeat its command or delete the container".to_owned(),
+    }
+}
+
+/// Whether a time precedes a container that has history. If it was restored, it then shows the history from the backup.
+pub(crate) fn is_inherited_history(container: &MapContainer, at: Timestamp) -> bool {
+    container.retention.history_ms > 0 && at.ms() < container.created_ms
+}
+
+/// Error: a feed from this position would miss restored documents, because they have earlier timestamps.
+pub(crate) fn check_feed(container: &MapContainer, since: Timestamp) -> Result<(), CoordinatorError> {
+    match container.restored_at.filter(|restored_at| since < *restored_at) {
+        Some(restored_at) if !is_inherited_history(container, since) => Err(CoordinatorError::Cursor {
+            code: Code::TimestampTooOld,
+            reason: format!(
+                "container {} was restored at timestamp {}, which has added documents without events",
+                container.name, restored_at.0
+            ),
+        }),
+        Some(_) | None => Ok(()),
     }
 }
 

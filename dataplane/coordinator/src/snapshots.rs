@@ -37,7 +37,14 @@ impl Coordinator {
         read: Read,
         document: Option<&DocumentName>,
     ) -> Result<(), CoordinatorError> {
-        restores::check_snapshot(container, read)?;
+        // Restored versions keep their timestamps, and have to be readable by them.
+        let is_history = |at: Timestamp| match document {
+            Some(_) => container.retention.history_ms > 0 || at.ms() < container.created_ms,
+            None => restores::is_inherited_history(container, at),
+        };
+        if !self.given_timestamp().is_some_and(is_history) {
+            restores::check_snapshot(container, read)?;
+        }
         let at = match (self.given_timestamp(), read) {
             (Some(at), _) => self.check_name_at(container, at).map(|()| at)?,
             (None, Read::At(at) | Read::Snapshot(at)) => at,

@@ -308,11 +308,13 @@ impl DataNode {
         routes.add_service(ChangeServiceServer::from_arc(changes));
         routes.add_service(DeletionServiceServer::from_arc(deletions));
         routes.add_service(RuleServiceServer::from_arc(rules).max_decoding_message_size(MESSAGE_BYTES_MAX));
-        routes.add_service(RestoreServiceServer::new(RestoreRpc::new(
+        let restore = RestoreRpc::new(
             self.coordinator.clone(),
             self.replicas.clone(),
             self.restorer.clone(),
-        )));
+            self.counters.clone(),
+        );
+        routes.add_service(RestoreServiceServer::new(restore).max_decoding_message_size(MESSAGE_BYTES_MAX));
         routes.add_service(IndexServiceServer::from_arc(indexes));
         routes.add_service(
             QueryServiceServer::from_arc(queries)

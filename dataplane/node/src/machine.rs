@@ -130,6 +130,7 @@ fn cost(view: &dyn Snapshot, shard: ShardId, command: &ShardCommand) -> Result<C
         | ShardCommand::Reservation(_)
         | ShardCommand::Compare
         | ShardCommand::SetRetention(_)
+        | ShardCommand::OpenHistory { .. }
         | ShardCommand::GiveUp { .. } => Cost::Fast,
     })
 }

@@ -409,18 +409,28 @@ pub struct ShardChanges {
     pub resolved: Timestamp,
 }
 
-/// The newest versions of a document on one shard, up to a timestamp.
+/// Retained versions on one shard, up to a timestamp.
 #[derive(Clone, Debug)]
 pub struct ShardVersionsRequest {
     pub container: ContainerId,
-    pub name: DocumentName,
+    pub scope: VersionScope,
     pub at: Timestamp,
+    /// Any replica may answer whose resolved timestamp has reached `at`.
+    pub is_stale: bool,
     pub count: u32,
 }
 
 #[derive(Clone, Debug)]
+pub enum VersionScope {
+    /// The versions of one document, newest first.
+    Document(DocumentName),
+    /// Those of all documents, by name and then oldest first, after this version.
+    All { after: Option<(DocumentName, Timestamp)> },
+}
+
+#[derive(Clone, Debug)]
 pub struct ShardVersions {
-    /// Newest first. Omits those that had been replaced by the time of `floor`.
+    /// Omits those that had been replaced by the time of `floor`.
     pub versions: Vec<Version>,
     /// The oldest timestamp at which the shard can read the container.
     pub floor: Timestamp,

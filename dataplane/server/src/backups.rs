@@ -1,7 +1,8 @@
 //! `BackupService`: this node writes and reads volumes with the code of `phoenixmldb-cluster backup` and `restore`.
 //!
 //! A task is a client within the node. Each of its calls passes the gate with the credentials of the caller, so it can do nothing
-//! that the caller could not, and it stops when they are revoked.
+//! that the caller could not, and it stops when they are revoked. The node lends only its access to storage, within the limits of
+//! [`Task::admit`].
 
 use axum::Router;
 use axum::http::{HeaderValue, header};
@@ -138,13 +139,19 @@ impl Work {
     /// Returns the last response, unless the caller has left.
     async fn run(&self) -> Option<Result<RunVolumeTaskResponse, Status>> {
         let Self { task, config, client, storage, responses } = self;
-        if let Err(error) = task.admit(&config.destinations, storage) {
-            return Some(Err(refusal(Code::Refused, error)));
+        let context = Context { client, storage, observer: responses };
+        if let Err(error) = task.admit(&config.destinations, context).await {
+            let code = match &error.cause {
+                Cause::Auth => Code::PermissionDenied,
+                Cause::Client(error) => error.code().unwrap_or(Code::ShardUnavailable),
+                _ => Code::Refused,
+            };
+            return Some(Err(refusal(code, error)));
         }
         let tasks_max = u32::try_from(config.tasks_max).unwrap_or(u32::MAX);
         responses.0.send(Ok(RunVolumeTaskResponse { tasks_max, ..RunVolumeTaskResponse::default() })).await.ok()?;
         let outcome = tokio::select! {
-            outcome = task.run(Context { client, storage, observer: responses }) => outcome,
+            outcome = task.run(context) => outcome,
             error = until_short_of_memory() => aborted(error),
             () = responses.0.closed() => return None,
         };

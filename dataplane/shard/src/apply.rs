@@ -3,7 +3,7 @@
 //! The leader has checked the command before it proposed it, but against an older state, so everything is checked again
 //! here. Nothing may depend on a clock, on randomness or on the order of a hash map.
 
-use crate::change::{Change, Precondition, SessionStamp, WriteOp};
+use crate::change::{Change, Dates, Precondition, SessionStamp, WriteOp};
 use crate::command::ShardCommand;
 use crate::containers::{self, is_deleted};
 use crate::indexes;
@@ -19,7 +19,7 @@ use crate::uploads;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::mvcc::{self, Record, VersionInfo};
-use phoenixmldb_store::{EncodedDocument, KvError};
+use phoenixmldb_store::{Cf, EncodedDocument, KvError};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, Epoch, ShardId, Timestamp};
 use std::collections::BTreeSet;
@@ -81,6 +81,9 @@ pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) 
             indexes::update_segments(overlay, shard, update).map(|()| Outcome::Done)
         }
         ShardCommand::SetRetention(wanted) => retention::set(overlay, shard, *wanted).map(|()| Outcome::Done),
+        ShardCommand::OpenHistory { container, floor } => {
+            retention::open_history(overlay, shard, *container, *floor).map(|()| Outcome::Done)
+        }
         ShardCommand::FenceSchemas { container, revision, drain_below } => {
             schema_fence::raise(overlay, shard, *container, *revision)?;
             let mut locks = lock::in_container(overlay, shard, *container, "")?.into_iter();
@@ -194,9 +197,10 @@ fn check(
         }
         let newest = newest.and_then(Record::into_put);
         // Only a transaction may change the shard of a document, because it changes the name directory at the same
-        // time.
+        // time. Nobody reads a container during its restore.
         if let Change::Put(EncodedDocument { placement: Some(placement), .. }) = &op.change
             && newest.as_ref().and_then(|info| info.placed_by) != Some(placement.hash)
+            && !matches!(op.precondition, Precondition::Restored(_))
         {
             return Ok(Err(Refusal::Moved(op.name.clone())));
         }
@@ -218,12 +222,35 @@ fn check_precondition(op: &WriteOp, present: Option<Timestamp>) -> Option<Refusa
     let name = || op.name.clone();
     match (op.precondition, present) {
         (Precondition::Any, _) | (Precondition::Absent, None) | (Precondition::Present, Some(_)) => None,
+        (Precondition::Restored(_), _) => None,
         (Precondition::Absent, Some(_)) => Some(Refusal::Exists(name())),
         (Precondition::Present, None) => Some(Refusal::NotFound(name())),
         (Precondition::Version(expected), Some(actual)) if expected == actual => None,
         (Precondition::Version(Timestamp::ZERO), None) => None,
         (Precondition::Version(_), actual) => Some(Refusal::Version(name(), actual.unwrap_or(Timestamp::ZERO))),
     }
+}
+
+/// Writes a version with the dates of a backup. In the result, `existed` means that it was skipped.
+fn restore(overlay: &mut Overlay<'_>, document: &[u8], change: &Change, dates: Dates) -> Result<Written, KvError> {
+    let newest = mvcc::record_at(overlay, document, Timestamp::MAX)?;
+    if newest.as_ref().is_some_and(|record| record.commit_ts() >= dates.version) {
+        return Ok(Written { existed: true, created_ts: dates.created });
+    }
+    let tombstone =
+        Record::Delete { writer: Timestamp::ZERO, commit_ts: dates.version, is_expiry: *change == Change::Expire };
+    match (change, newest.and_then(Record::into_put)) {
+        (Change::Put(content), _) => {
+            let staged = mvcc::stage(overlay, document, content, dates.version)?;
+            mvcc::publish(overlay, document, VersionInfo { created_ts: dates.created, ..staged }, dates.version)?;
+        }
+        (Change::Delete | Change::Expire, Some(before)) => mvcc::delete(overlay, document, &before, &tombstone)?,
+        // This is all that a purge leaves of a history.
+        (Change::Delete | Change::Expire, None) => {
+            overlay.put(Cf::Write, keyspace::version(document, dates.version), tombstone.encode());
+        }
+    }
+    Ok(Written { existed: false, created_ts: dates.created })
 }
 
 /// Writes the new versions. `newest` is the result of [`check`].
@@ -237,6 +264,13 @@ fn execute(
     let mut written = BTreeSet::new();
     for (op, newest) in write.ops.iter().zip(newest) {
         let document = keyspace::document(shard, write.container, &op.name);
+        if let Precondition::Restored(dates) = op.precondition {
+            written.insert(&op.name);
+            // A count that is cached for a timestamp would miss versions that arrive below it.
+            mvcc::start_tallies(overlay, shard)?;
+            changes.push(restore(overlay, &document, &op.change, dates)?);
+            continue;
+        }
         let before = match written.insert(&op.name) {
             true => newest,
             // An earlier operation of the same write has changed this document.

@@ -14,6 +14,15 @@ pub enum Precondition {
     Present,
     /// This is the document's newest version. Zero: the document does not exist.
     Version(Timestamp),
+    /// The change comes from a backup, and keeps its dates. It is skipped, not refused, if the document has a version as new as it.
+    Restored(Dates),
+}
+
+/// When a version was committed in the cluster of a backup, and when its document was created there.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Dates {
+    pub version: Timestamp,
+    pub created: Timestamp,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -123,6 +132,7 @@ impl WriteOp {
             Precondition::Absent => writer.u8(1),
             Precondition::Present => writer.u8(2),
             Precondition::Version(version) => writer.u8(3).u64(version.0),
+            Precondition::Restored(Dates { version, created }) => writer.u8(4).u64(version.0).u64(created.0),
         };
         self.change.write(writer)
     }
@@ -134,6 +144,7 @@ impl WriteOp {
             1 => Precondition::Absent,
             2 => Precondition::Present,
             3 => Precondition::Version(Timestamp(reader.u64()?)),
+            4 => Precondition::Restored(Dates { version: Timestamp(reader.u64()?), created: Timestamp(reader.u64()?) }),
             kind => return Err(KvError::damaged("command", format!("unknown precondition {kind}"))),
         };
         Ok(Self { name, precondition, change: Change::read(reader)? })

@@ -98,6 +98,8 @@ pub enum ShardCommand {
     Columns(ColumnCommand),
     /// Orders contending writers. Like [`Self::Recall`], it needs no log entry.
     Reservation(ReservationCommand),
+    /// Sets the floor of a container with history that has no versions yet, so that restored ones can be read.
+    OpenHistory { container: ContainerId, floor: Timestamp },
 }
 
 impl ShardCommand {
@@ -157,6 +159,7 @@ impl ShardCommand {
             Self::StartTallies => writer.u8(14).finish(),
             Self::Split(step) => step.write(writer.u8(15)).finish(),
             Self::SetRetention(retention) => retention.write(writer.u8(16)).finish(),
+            Self::OpenHistory { container, floor } => writer.u8(25).u64(container.0).u64(floor.0).finish(),
             Self::Compare => writer.u8(17).finish(),
             Self::SetContainers(list) => list.write(writer.u8(19)).finish(),
             Self::Purge(purge) => purge.write(writer.u8(20)).finish(),
@@ -231,6 +234,7 @@ impl ShardCommand {
             21 => Self::Columns(ColumnCommand::read(&mut reader)?),
             22 => Self::Reservation(ReservationCommand::read(&mut reader)?),
             24 => Self::Erasure(ErasureCommand::read(&mut reader)?),
+            25 => Self::OpenHistory { container: ContainerId(reader.u64()?), floor: Timestamp(reader.u64()?) },
             23 => {
                 let delegation = Delegation::read(&mut reader)?;
                 Self::Delegate(SessionStamp::read(&mut reader)?.read_fingerprint(&mut reader)?, delegation)

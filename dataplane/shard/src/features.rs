@@ -1,5 +1,6 @@
 //! Which shard commands a replica of the previous release cannot apply. It would stop at such a log entry.
 
+use crate::change::Precondition;
 use crate::command::ShardCommand;
 use crate::txn::TxnCommand;
 use crate::txn::reservation::ReservationCommand;
@@ -12,6 +13,10 @@ impl ShardCommand {
     #[deny(clippy::wildcard_enum_match_arm)]
     pub fn feature(&self) -> Option<Feature> {
         match self {
+            Self::OpenHistory { .. } => Some(Feature::WholeBackups),
+            Self::Write { ops, .. } if ops.iter().any(|op| matches!(op.precondition, Precondition::Restored(_))) => {
+                Some(Feature::WholeBackups)
+            }
             Self::Erasure(_) => Some(Feature::Erasure),
             Self::Reservation(
                 ReservationCommand::Hold(..) | ReservationCommand::Confirm { .. } | ReservationCommand::Cancel(_),

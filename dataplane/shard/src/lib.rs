@@ -62,6 +62,6 @@ pub mod txn;
 pub mod uploads;
 
 pub use apply::apply;
-pub use change::{Change, Precondition, SessionStamp, WriteOp};
+pub use change::{Change, Dates, Precondition, SessionStamp, WriteOp};
 pub use command::ShardCommand;
 pub use outcome::{Committed, Delegation, Outcome, Refusal, Written};

@@ -98,3 +98,21 @@ pub(crate) fn set(overlay: &mut Overlay<'_>, shard: ShardId, wanted: ContainerRe
     overlay.put(Cf::Meta, keyspace::retention(shard, container), stored.write(Writer::new().u8(FORMAT)).finish());
     Ok(())
 }
+
+/// Makes a container with history readable from `floor` on. Once it has versions, some may have been collected, so nothing changes.
+pub(crate) fn open_history(
+    overlay: &mut Overlay<'_>,
+    shard: ShardId,
+    container: ContainerId,
+    floor: Timestamp,
+) -> Result<(), KvError> {
+    let has_versions = |id| overlay.scan(Cf::Write, keyspace::container_range(shard, id)).next().is_some();
+    if has_versions(container) || has_versions(container.directory()) {
+        return Ok(());
+    }
+    if let Some(known) = get(overlay, shard, container)?.filter(|known| known.settings.history_ms > 0) {
+        let stored = ContainerRetention { floor, ..known };
+        overlay.put(Cf::Meta, keyspace::retention(shard, container), stored.write(Writer::new().u8(FORMAT)).finish());
+    }
+    Ok(())
+}

@@ -126,6 +126,8 @@ fn commands_keep_their_bytes() {
     let settings = Retention { revision: 2, history_ms: 3, expire_after_ms: 4 };
     let retention = ContainerRetention { container: ContainerId(1), settings, floor: Timestamp(5) };
     check(&ShardCommand::SetRetention(retention), "01 10 0000000000000001 02 03 04 0000000000000005");
+    let open = ShardCommand::OpenHistory { container: ContainerId(1), floor: Timestamp(2) };
+    check(&open, "01 19 0000000000000001 0000000000000002");
     let fence = ShardCommand::FenceSchemas { container: ContainerId(1), revision: 2, drain_below: Timestamp(3) };
     check(&fence, "01 12 0000000000000001 0000000000000002 0000000000000003");
     let page = |last| IndexPage {

@@ -3,7 +3,7 @@
 use phoenixmldb_shard::indexes::{IndexList, ListedIndex};
 use phoenixmldb_shard::limits::SPLIT_CHUNK_BYTES;
 use phoenixmldb_shard::split::{self, DirtyKeys, Fence, Import, Pass, SplitCommand};
-use phoenixmldb_shard::{Change, Outcome, Precondition, ShardCommand, WriteOp, apply};
+use phoenixmldb_shard::{Change, Dates, Outcome, Precondition, ShardCommand, WriteOp, apply};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::posting::Posting;
 use phoenixmldb_store::{Cf, EncodedDocument, Kv, MemoryKv, keyspace, tally};
@@ -207,4 +207,33 @@ proptest! {
         let children: Vec<ShardId> = splitting.split.children.iter().map(|child| child.id).collect();
         prop_assert_eq!(splitting.content(&children), splitting.content(&[PARENT]));
     }
+}
+
+#[test]
+fn a_rescan_copies_restored_versions_although_they_are_old() {
+    let mut splitting = Splitting::new(2);
+    let restore = |splitting: &mut Splitting, version: u64, now: u64| {
+        let content = EncodedDocument::from_binary(&[now as u8], MediaType::parse("a/b").unwrap());
+        let precondition = Precondition::Restored(Dates { version: Timestamp(version), created: Timestamp(1) });
+        let ops = vec![WriteOp { name: DocumentName::parse("a").unwrap(), precondition, change: Change::Put(content) }];
+        let commit_ts = Timestamp(now);
+        splitting.apply(
+            PARENT,
+            &ShardCommand::Write { epoch: Epoch(1), container: CONTAINER, commit_ts, session: None, ops },
+        );
+    };
+    restore(&mut splitting, 3, 101);
+    restore(&mut splitting, 5, 102);
+    let stored = splitting.content(&[PARENT]);
+    restore(&mut splitting, 3, 103);
+    restore(&mut splitting, 5, 104);
+    assert_eq!(splitting.content(&[PARENT]), stored, "a repetition changes nothing");
+
+    splitting.map.containers[0].restored_at = Some(Timestamp(105));
+    splitting.begin_pass();
+    splitting.pass = Some(Pass::scan(PARENT, Timestamp(100)));
+    splitting.finish_pass();
+    let view = splitting.kv.snapshot();
+    let versions = |child: &Shard| view.scan(Cf::Write, keyspace::shard_range(child.id)).count();
+    assert_eq!(splitting.split.children.iter().map(versions).sum::<usize>(), 2);
 }

@@ -51,11 +51,14 @@ controllers:
     storageClass: ""
 
 auth:
-  # Enable TLS and authentication. You can turn this on later, but turning it off does not unsecure a cluster.
+  # Require TLS and a login from clients. You can turn this on later, but turning it off does not unsecure a cluster.
   enabled: true
   # A Secret whose key `password` holds the password of the user admin (at least 12 bytes). Default: a generated one.
   # Required if manifests are rendered without access to the cluster, as Argo CD does.
   existingSecret: ""
+  # Required if `enabled` is false: the addresses or networks that have full access. Include the pod network, such as
+  # 10.244.0.0/16, from which applications and Jobs connect. To change the list later, run `phoenixmldb-cluster allow` as well.
+  trustedHosts: []
 
 tls:
   # Additional host names or IP addresses for the node certificates, such as those of a load balancer.
@@ -168,13 +171,13 @@ backup:
   # An existing PersistentVolumeClaim, for backups that are not in a bucket.
   claim: ""
   # A Secret whose key `api-key` belongs to a user with the reader and monitor roles. Required with auth.enabled.
+  # Backups then have users, roles and API keys. With the key of an administrator they also have password hashes; set encryptTo.
   apiKeySecret: ""
   # Public keys from `phoenixmldb-cluster backup keygen`, to which the repository's backups are encrypted.
   encryptTo: []
   # A Secret whose key `identity` holds the secret key. Only the restore Job mounts it.
   identitySecret: ""
-  # A Secret whose key `passphrase` adds users, roles and API keys to backups and restores. The API key must then belong
-  # to an administrator.
+  # A Secret whose key `passphrase` opens the users in a backup of release 0.6.0 or earlier. Only the restore Job mounts it.
   passphraseSecret: ""
   # Pauses the schedules. Set it while you restore.
   suspend: false

@@ -322,8 +322,13 @@ async fn a_restore_goes_on_and_replaces_nothing() {
     assert!(code == 1 && why.contains("the cluster is not empty: it has container other"), "{why}");
     client.delete_container("other", false).await.unwrap();
 
-    let said = ok(&restore(&[]));
-    assert!(said.contains("already present"), "{said}");
+    // Containers that have been visible cannot be given a past.
+    let resumed = restore(&[]);
+    let [said, why] = [&resumed.stdout, &resumed.stderr].map(|text| String::from_utf8_lossy(text));
+    assert!(
+        resumed.status.code() == Some(9) && said.contains("already present") && why.contains("new dates"),
+        "{said} {why}"
+    );
     assert_eq!(contents(&client, None).await, expected);
     until("the marks are gone", || async {
         !is_reported() && client.get_container("accounts").await.unwrap().unfinished_restore.is_none()

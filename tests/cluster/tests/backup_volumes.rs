@@ -207,9 +207,25 @@ async fn nodes_use_only_their_destinations_and_the_rights_of_the_caller() {
     }});
     let otto = user(&at, "otto");
     let task = |task: String| phoenixmldb_client::v1::RunVolumeTaskRequest { task, ..Default::default() };
-    let responses = otto.run_volume_task(&node.client, task(store.to_string())).await.unwrap();
-    let responses: Vec<_> = futures::TryStreamExt::try_collect(responses).await.unwrap();
-    assert!(responses.last().unwrap().outcome.contains("permission denied"), "{responses:?}");
+    // Nor does the node write for an account that may only monitor, or outside the volumes of a plan.
+    anna.add_user("scraper", Some(PASSWORD), vec!["monitor".into()]).await.unwrap();
+    let planted = path("allowed/20990101T000000.000Z-full.tar");
+    let write = serde_json::json!({ "write": {
+        "plan": whole, "path": planted, "source": manifest, "range": manifest["volumes"][0]["range"], "containers": [],
+        "recipients": [], "since": null, "known": "nothing",
+    }});
+    for (name, sent, code) in [
+        ("otto", &store, Code::PermissionDenied),
+        ("scraper", &write, Code::PermissionDenied),
+        ("anna", &write, Code::Refused),
+    ] {
+        let responses = user(&at, name).run_volume_task(&node.client, task(sent.to_string())).await.unwrap();
+        assert_eq!(refusal(futures::TryStreamExt::try_collect::<Vec<_>>(responses).await).code, code, "{name}");
+    }
+    assert!(!Path::new(&planted).exists());
+    std::fs::copy(&volume, &planted).unwrap();
+    let (_, why) = refused(&run("anna", &["restore", "--from", &path("allowed")]));
+    assert!(why.contains("one volume of a backup"), "{why}");
     for malformed in ["", "[]", r#"{"erase":{}}"#, &"[".repeat(100_000)] {
         let answer = otto.run_volume_task(&node.client, task(malformed.to_owned())).await.map(drop);
         assert_eq!(refusal(answer).code, Code::InvalidArgument);

@@ -32,8 +32,7 @@ async fn the_last_steps_close_a_cluster_under_load_without_a_failed_call() {
     let at = cluster.endpoints();
     let (ca, password) = (folder.path().join("ca.crt"), write_private(&folder.path().join("password"), PASSWORD));
     let run = |args: &[&str]| tokio::task::block_in_place(|| ok(&cli(&at, args)));
-    run(&["secure", "tls", "--timeout", "60s"]);
-    run(&["secure", "peers", "--ca", &ca.display().to_string()]);
+    run(&["secure", "--ca", &ca.display().to_string()]);
     run(&["user", "add", "anna", "--role", "admin", "--password-file", &password]);
     let ca_file = ca.display().to_string();
     let as_anna = ["--tls-ca", &ca_file, "--user", "anna", "--secret-file", &password];
@@ -125,7 +124,6 @@ async fn no_secret_is_written_shown_or_sent() {
     until("the cluster is formed", || async { open.get_cluster().await.is_ok_and(|cluster| balanced(&cluster)) }).await;
 
     let run = |args: &[&str]| tokio::task::block_in_place(|| ok(&cli(&at, args)));
-    run(&["secure", "tls"]);
     let (ca, password) = (clients.join("ca.crt"), write_private(&clients.join("password"), PASSWORD));
     let ca_file = ca.display().to_string();
     run(&["secure", "peers", "--ca", &ca_file]);
@@ -152,10 +150,7 @@ async fn no_secret_is_written_shown_or_sent() {
     admin.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     admin.put_document("orders", "o1.xml", "<o/>").await.unwrap();
     let backup = folder.path().join("backup.tar").display().to_string();
-    const PASSPHRASE: &str = "another five words for backups";
-    let passphrase = write_private(&clients.join("passphrase"), PASSPHRASE);
-    as_anna(&["backup", "--to", &backup, "--with-secrets", "--passphrase-file", &passphrase]);
-    assert!(!contains(&std::fs::read(&backup).unwrap(), "argon2id$"), "not even hashes can be read");
+    as_anna(&["backup", "--to", &backup]);
 
     let line = |text: &str| {
         let secret = text.split("PRIVATE KEY-----").nth(1).unwrap();
@@ -164,7 +159,6 @@ async fn no_secret_is_written_shown_or_sent() {
     let authorities = std::fs::read_to_string(nodes.join("node1/tls/authorities.json")).unwrap();
     let secrets = [
         PASSWORD.to_owned(),
-        PASSPHRASE.to_owned(),
         key.trim().rsplit('_').next().unwrap().to_owned(),
         line(&token),
         line(&std::fs::read_to_string(&pair).unwrap()),

@@ -107,6 +107,11 @@ def test_the_default_cluster_is_secured(rendered):
     assert of_kind(rendered["everything"], "Secret") == {}
 
 
+def test_a_cluster_without_users_trusts_the_listed_hosts(rendered):
+    (pod,) = node_pods(rendered["unsecured"])
+    assert {"name": "PHOENIXMLDB_TRUSTED_HOSTS", "value": "10.244.0.0/16,fd00:10::/56"} in only_container(pod)["env"]
+
+
 @each_variant
 def test_pods_have_no_privileges(rendered, variant):
     for pod in node_pods(rendered[variant]) + job_pods(rendered[variant]):
@@ -212,7 +217,6 @@ def test_jobs_reach_a_bucket_without_the_claim(offline):
         variables = {variable["name"]: variable["value"] for variable in only_container(pod)["env"]}
         assert (variables["AWS_ENDPOINT_URL"], variables["AWS_REGION"]) == ("https://s3.example.com:9000", "eu-1")
         assert secret_at(pod, variables["AWS_CA_BUNDLE"]) == ("s3-authority", "ca.crt")
-        assert secret_at(pod, *flag(pod, "--passphrase-file")) == ("backup-passphrase", "passphrase")
         assert only_container(pod)["envFrom"] == [{"secretRef": {"name": "aws"}}]
         assert (pod["spec"]["serviceAccountName"], pod["metadata"]["annotations"]) == ("backups", {"note": "1"})
         assert not any("persistentVolumeClaim" in volume for volume in pod["spec"]["volumes"])
@@ -227,6 +231,8 @@ def test_only_the_restore_gets_the_secret_key(rendered):
     backup, restore = job_pods(rendered["bucket"])
     assert flag(backup, "--encrypt-to") == BUCKET["encryptTo"]
     assert "identity" not in json.dumps(backup)
+    assert "passphrase" not in json.dumps(backup)
+    assert secret_at(restore, *flag(restore, "--passphrase-file")) == ("backup-passphrase", "passphrase")
     assert secret_at(restore, *flag(restore, "--identity")) == ("backup-identity", "identity")
 
 
@@ -261,6 +267,9 @@ def test_the_packaged_chart_has_the_alert_rules_and_their_labels(offline, tmp_pa
     [
         ({"replicaCount": 5}, "'replicaCount' not allowed"),
         ({"auth": {"password": "secret"}}, "'password' not allowed"),
+        ({"auth": {"enabled": False}}, "set auth.trustedHosts to the pod network"),
+        ({"auth": {"enabled": False, "trustedHosts": ["app.example.com"]}}, "/auth/trustedHosts/0"),
+        ({"auth": {"enabled": False, "trustedHosts": ["::/0"]}}, "would give every address full access"),
         ({"resources": {"limit": {}}}, "'limit' not allowed"),
         ({"replicas": 2}, "/replicas"),
         ({"replicas": "3"}, "/replicas"),

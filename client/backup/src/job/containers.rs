@@ -109,10 +109,14 @@ pub fn settings_of(container: &crate::Container) -> ContainerSettings {
 /// Why the user may not read a container. Nodes answer as if a container without any grant did not exist, so only the
 /// user's grants tell. `None`: the user may read it, or the grants are unknown.
 async fn denied_read(client: &Client, container: &str) -> Option<Denied> {
-    let me = client.who_am_i().await.ok()?;
-    let grants = me.grants.iter().map(|grant| Grant::parse(grant).ok()).collect::<Option<Vec<_>>>()?;
-    let caller = Caller { user: Some(me.user).filter(|user| !user.is_empty()), rights: Rights::of(grants) };
-    caller.check_container_right(container, Permissions::of(&[Permission::Get])).err()
+    caller(client).await.ok()?.check_container_right(container, Permissions::of(&[Permission::Get])).err()
+}
+
+/// The user of a client, with those grants that this release knows.
+pub(crate) async fn caller(client: &Client) -> Result<Caller, JobError> {
+    let me = client.who_am_i().await?;
+    let rights = Rights::of(me.grants.iter().filter_map(|grant| Grant::parse(grant).ok()));
+    Ok(Caller { user: Some(me.user).filter(|user| !user.is_empty()), rights })
 }
 
 /// Gives a new container the settings of an export or backup. With all of them off it makes no call, which a cluster of an
@@ -124,26 +128,37 @@ pub async fn apply_settings(
     name: &str,
     settings: ContainerSettings,
 ) -> Result<(), JobError> {
+    let missing = try_settings(observer, client, name, settings).await?;
+    missing.iter().for_each(|why| observer.warn(&format!("warning: {why}")));
+    Ok(())
+}
+
+/// As [`apply_settings`]. Returns why the settings are missing if the cluster runs a release that lacks them.
+pub(crate) async fn try_settings(
+    observer: &dyn Observer,
+    client: &Client,
+    name: &str,
+    settings: ContainerSettings,
+) -> Result<Option<String>, JobError> {
     let flags: Vec<String> = [("--history", settings.history_ms), ("--expire-after", settings.expire_after_ms)]
         .into_iter()
         .filter_map(|(flag, ms)| ms.filter(|ms| *ms > 0).map(|ms| format!("{flag} {}", period_text(ms))))
         .collect();
     if flags.is_empty() {
-        return Ok(());
+        return Ok(None);
     }
     // The container holds only what this job has copied, so the settings cannot delete data that was there before.
     let Err(error) = client.update_container_with(name, settings, UpdateOptions { confirm: true }).await else {
         if let Some(ms) = settings.expire_after_ms.filter(|ms| *ms > 0) {
             observer.warn(&format!("note: as in the source, documents of {name} expire after {}", period_text(ms)));
         }
-        return Ok(());
+        return Ok(None);
     };
     let command = format!("phoenixmldb-cluster container set {name} {}", flags.join(" "));
     let why = format!("container {name} was created, but its settings were not applied: {error}");
     // Rolling back to an earlier release must not make the documents impossible to load.
     if needs_upgrade(&error) {
-        observer.warn(&format!("warning: {why}; after upgrading the cluster, run: {command}"));
-        return Ok(());
+        return Ok(Some(format!("{why}; after upgrading the cluster, run: {command}")));
     }
     Err(JobError { why, ..error.into() }.next(format!("{command}, then run this command again")))
 }

@@ -3,6 +3,7 @@
 pub(crate) mod batches;
 pub(crate) mod calls;
 mod cluster;
+pub(crate) mod configuration;
 pub(crate) mod containers;
 pub(crate) mod download;
 mod error;
@@ -17,7 +18,7 @@ pub use calls::{Calls, READS_MAX};
 pub use cluster::{POLL, current_snapshot, patient, snapshot};
 pub use containers::{apply_settings, settings_of};
 pub use error::{Cause, JobError, further_places, needs_upgrade, reason};
-pub use paths::{extended, quoted};
+pub use paths::extended;
 pub use progress::{Observer, Stage, Tally};
 pub use shard_batches::ShardBatches;
 pub use time_of_day::check_clocks;

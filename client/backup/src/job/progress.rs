@@ -66,6 +66,11 @@ impl<'a> Progress<'a> {
     pub(crate) fn add(&mut self, bytes: u64) {
         self.tally.documents += 1;
         self.tally.bytes += bytes;
+        self.report_if_due();
+    }
+
+    /// Also for work that is not counted, so that it does not look like a stall.
+    pub(crate) fn report_if_due(&mut self) {
         if Instant::now() >= self.next {
             self.next += EVERY;
             self.observer.progress(self.tally);

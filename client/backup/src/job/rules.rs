@@ -21,8 +21,28 @@ pub fn without_sources(rules: Option<ContainerRules>) -> SavedRules {
     }
 }
 
-/// The rules with the frozen texts. Lost schemas must not keep the documents from being saved. With `is_rescue`, neither
-/// must unreachable ones.
+/// The rules with the frozen texts, and why the schemas are missing if they are. Lost schemas must not keep the documents from being
+/// saved. With `is_rescue`, neither must unreachable ones.
+pub(crate) async fn read(
+    client: &Client,
+    container: &ContainerInfo,
+    is_rescue: bool,
+) -> Result<(SavedRules, Option<String>), JobError> {
+    let listed = without_sources(container.rules.clone());
+    if listed.schema_digest.is_none() {
+        return Ok((listed, None));
+    }
+    match client.get_rules(&container.name).await {
+        Ok(found) => Ok((SavedRules { schema_sources: found.sources, ..without_sources(found.rules) }, None)),
+        Err(error) if is_rescue || matches!(error.code(), Some(Code::Refused | Code::ContainerNotFound)) => {
+            let why = format!("the schemas of {} are left out: {error}", container.name);
+            Ok((SavedRules { namespaces: listed.namespaces, ..SavedRules::default() }, Some(why)))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// The rules for an export, which warns of schemas that it lacks.
 #[phoenixmldb_types::boxed]
 pub async fn saved(
     observer: &dyn Observer,
@@ -30,18 +50,9 @@ pub async fn saved(
     container: &ContainerInfo,
     is_rescue: bool,
 ) -> Result<SavedRules, JobError> {
-    let listed = without_sources(container.rules.clone());
-    if listed.schema_digest.is_none() {
-        return Ok(listed);
-    }
-    match client.get_rules(&container.name).await {
-        Ok(found) => Ok(SavedRules { schema_sources: found.sources, ..without_sources(found.rules) }),
-        Err(error) if is_rescue || matches!(error.code(), Some(Code::Refused | Code::ContainerNotFound)) => {
-            observer.warn(&format!("warning: the schemas of {} are left out: {error}", container.name));
-            Ok(SavedRules { namespaces: listed.namespaces, ..SavedRules::default() })
-        }
-        Err(error) => Err(error.into()),
-    }
+    let (rules, missing) = read(client, container, is_rescue).await?;
+    missing.iter().for_each(|why| observer.warn(&format!("warning: {why}")));
+    Ok(rules)
 }
 
 /// The change that gives a new container these rules.
@@ -60,29 +71,28 @@ pub fn change_of(saved: SavedRules) -> RulesChange {
     RulesChange { rules, sources: saved.schema_sources, ..RulesChange::default() }
 }
 
-/// Warns that a container was created without its rules.
-pub fn tell_not_applied(observer: &dyn Observer, name: &str, error: &ClientError) {
-    observer.warn(&format!(
-        "warning: the schemas and namespaces of {name} were not applied: {error}; set them with: phoenixmldb-cluster \
-         container set {name}"
-    ));
+fn not_applied(name: &str, error: &ClientError) -> String {
+    format!(
+        "the schemas and namespaces of {name} were not applied: {error}; set them with: phoenixmldb-cluster container set {name}"
+    )
 }
 
-/// A cluster of another release may be unable to use the rules, which must not make a backup impossible to restore.
-pub(crate) async fn restore(
-    observer: &dyn Observer,
-    client: &Client,
-    name: &str,
-    saved: &SavedRules,
-) -> Result<(), JobError> {
+/// Warns that a container was created without its rules.
+pub fn tell_not_applied(observer: &dyn Observer, name: &str, error: &ClientError) {
+    observer.warn(&format!("warning: {}", not_applied(name, error)));
+}
+
+/// Returns why the rules are missing, if they are. A cluster of another release may be unable to use them, which must not keep the
+/// documents from being restored.
+pub(crate) async fn restore(client: &Client, name: &str, saved: &SavedRules) -> Result<Option<String>, JobError> {
     if *saved == SavedRules::default() {
-        return Ok(());
+        return Ok(None);
     }
     match client.set_rules(name, change_of(saved.clone())).await {
+        Ok(_) => Ok(None),
         Err(error) if needs_upgrade(&error) || error.code() == Some(Code::InvalidArgument) => {
-            tell_not_applied(observer, name, &error)
+            Ok(Some(not_applied(name, &error)))
         }
-        set => drop(set?),
+        Err(error) => Err(error.into()),
     }
-    Ok(())
 }

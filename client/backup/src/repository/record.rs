@@ -43,6 +43,9 @@ pub struct Totals {
     pub bytes: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<u64>,
+    /// The oldest timestamp of its history, if the backup has that.
+    #[serde(default, rename = "historyOldest", skip_serializing_if = "Option::is_none")]
+    pub history_oldest: Option<u64>,
 }
 
 impl Record {
@@ -55,6 +58,7 @@ impl Record {
             documents: it.documents,
             bytes: it.bytes,
             digest: it.digest,
+            history_oldest: it.history.as_ref().map(|history| history.oldest),
         });
         Self {
             release: source.release,
@@ -65,7 +69,8 @@ impl Record {
             manifest_sha256: manifest_sha256.to_owned(),
             base_time: manifest.since.as_ref().map(|since| since.time.clone()),
             containers: totals.collect(),
-            has_secrets: manifest.secrets.is_some(),
+            has_secrets: manifest.secrets.is_some()
+                || manifest.configuration.as_ref().is_some_and(|saved| !saved.access.users.is_empty()),
             volumes: manifest.volumes.clone(),
             ..Self::default()
         }

@@ -37,7 +37,7 @@ pub(super) async fn check_others(client: &Client, manifest: &Manifest, target: &
     if target.is_hidden {
         target.there = documents.min(manifest.containers[target.place].documents);
     }
-    if documents > target.there {
+    if documents > target.there && !target.is_amid_history(manifest) {
         let how = format!("with {} not in the backup", plural((documents - target.there) as usize, "document"));
         return Err(occupied(&target.name, &how));
     }
@@ -50,6 +50,10 @@ pub(super) async fn count_there<R: Read + Seek>(
     target: &Target,
     progress: &mut Progress<'_>,
 ) -> Result<u64, JobError> {
+    for version in archive.history(target.place) {
+        version?;
+        tokio::task::yield_now().await;
+    }
     let mut there = 0;
     let mut calls = Calls::new(READS_MAX);
     for entry in archive.documents(target.place) {

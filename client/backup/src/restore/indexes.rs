@@ -3,7 +3,7 @@
 
 use crate::job::{Cause, JobError, Observer, POLL};
 use phoenixmldb_client::Client;
-use phoenixmldb_types::IndexScope;
+use phoenixmldb_types::{IndexScope, shell};
 use tokio::time::Instant;
 
 /// The definitions from the first global or unique one on, so that the indexes keep their order.
@@ -12,19 +12,22 @@ pub(super) fn deferred(definitions: &[String]) -> &[String] {
     &definitions[definitions.iter().take_while(is_local).count()..]
 }
 
-/// Returns when each of them is complete or has failed, so that constraints hold before the container appears.
+/// Returns when each of them is complete or has failed, so that constraints hold before the container appears. The result says why
+/// indexes have failed.
 pub(super) async fn build_deferred(
     observer: &dyn Observer,
     client: &Client,
     container: &str,
     definitions: &[String],
-) -> Result<(), JobError> {
+) -> Result<Vec<String>, JobError> {
+    let mut failures = Vec::new();
     let mut created = Vec::new();
     for definition in deferred(definitions) {
         created.extend(client.create_index(container, definition, true).await?.index);
     }
     for mut index in created {
-        let rebuild = format!("phoenixmldb-cluster index rebuild {container} {}", index.name);
+        let rebuild =
+            format!("phoenixmldb-cluster index rebuild {}", shell::operands([container, index.name.as_str()]));
         if index.state == "building" {
             observer.note(&format!("building index {} of {container}; see: phoenixmldb-cluster ops ls", index.name));
         }
@@ -43,7 +46,7 @@ pub(super) async fn build_deferred(
         }
         match index.state.as_str() {
             "complete" => {}
-            "failed" => observer.note(&format!(
+            "failed" => failures.push(format!(
                 "index {} of {container} has failed, and is only a local index: {}; correct the documents, and run: {rebuild}",
                 index.name, index.failure
             )),
@@ -53,5 +56,5 @@ pub(super) async fn build_deferred(
             }
         }
     }
-    Ok(())
+    Ok(failures)
 }

@@ -8,30 +8,40 @@
 //! | `targets` | which container becomes which, and whether the cluster can take them |
 //! | `check` | reads the whole backup, and compares what is in the cluster already |
 //! | `marks` | marks the containers until the restore has finished |
-//! | `store` | stores the documents |
+//! | `protection` | decides which users and which protection the cluster gets |
+//! | `configuration` | applies those, and the settings |
+//! | `versions`, `dates` | store histories and documents with their dates |
+//! | `store` | stores documents with new dates |
 //! | `indexes` | builds global and unique indexes after the documents |
 //! | `volume` | checks and stores a backup that has volumes |
 //!
 //! Nothing in the cluster is ever replaced or deleted. So an interrupted restore is run again: what it has stored is
 //! equal to the backup, and is left as it is. Only containers that carry the mark of this backup are resumed. The
-//! marks hide the documents, so all containers appear at once when the marks are removed.
+//! marks hide the documents, so all containers appear at once when the marks are removed, which is after the import of the users.
 
 mod check;
+mod configuration;
+mod dates;
 mod indexes;
 mod marks;
+mod protection;
 mod store;
 pub(crate) mod targets;
+mod versions;
 pub(crate) mod volume;
 
-use crate::job::containers::settings_of;
+use crate::job::configuration::parse_access;
+use crate::job::containers::{settings_of, try_settings};
 use crate::job::progress::{Progress, Stage};
-use crate::job::{Cause, JobError, Observer, apply_settings, patient, rules};
+use crate::job::{Cause, JobError, Observer, needs_upgrade, patient, rules};
 use crate::storage::Storage;
 use crate::tasks::{Context, Workers};
-use crate::{Archive, Input, Manifest};
+use crate::{Archive, Configuration, Input, Manifest};
+use configuration::Changes;
+use dates::Dates;
+use marks::Marks;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ContainerSettings;
-use phoenixmldb_status::format::plural;
 use phoenixmldb_types::ContainerName;
 use phoenixmldb_types::xquery_module::ENDPOINTS_CONTAINER;
 
@@ -49,6 +59,8 @@ pub struct Options {
     pub allow_partial: bool,
     /// Turn the expiry of the restored containers off.
     pub no_expiry: bool,
+    /// Leave the users, the protection and the settings of the cluster as they are, even if that exposes the containers.
+    pub data_only: bool,
     /// Who reads the volumes, if the backup has any.
     pub workers: Workers,
 }
@@ -83,7 +95,7 @@ pub struct Restore<'a> {
     storage: &'a Storage,
     client: Client,
     selection: Selection<'a>,
-    users: Option<Vec<u8>>,
+    changes: Changes,
 }
 
 /// A restore whose backup is intact and conflicts with nothing in the cluster.
@@ -92,10 +104,10 @@ pub struct Checked<'a>(Restore<'a>);
 /// A restore that has begun to change the cluster.
 pub struct Started<'a> {
     restore: Restore<'a>,
-    is_marked: bool,
+    marks: Marks,
 }
 
-/// Examines the cluster without changing it. `users` are the decrypted secrets, if they are to be restored.
+/// Examines the cluster without changing it. `users` are the decrypted secrets of a backup of an earlier release.
 #[phoenixmldb_types::boxed]
 pub async fn prepare<'a>(
     context: Context<'a>,
@@ -105,13 +117,20 @@ pub async fn prepare<'a>(
     let Context { client, storage, observer } = context;
     let client = patient(client).await?;
     let is_whole = selection.options.container.is_none();
-    if let Some(users) = &users {
-        client.import_access(users, true).await?;
-    } else if selection.archive.manifest().secrets.is_some() && is_whole {
-        observer.note("the backup also contains users, roles and API keys; add --with-secrets to restore them");
-    }
     targets::find(&client, selection.archive, &mut selection.targets, is_whole).await?;
-    Ok(Restore { observer, storage, client, selection, users })
+    let manifest = selection.archive.manifest();
+    let decrypted = users.as_deref().map(parse_access).transpose()?;
+    let decrypted =
+        decrypted.map(|access| Configuration { has_users: !access.is_open(), access, ..Configuration::default() });
+    let changes = match decrypted.as_ref().or(manifest.configuration.as_ref()) {
+        _ if selection.options.data_only => Changes::default(),
+        Some(source) => Changes::plan(observer, &client, manifest, source, &selection.targets, is_whole).await?,
+        None => {
+            observer.note("an earlier release took this backup, so it does not record how the cluster was protected");
+            Changes::default()
+        }
+    };
+    Ok(Restore { observer, storage, client, selection, changes })
 }
 
 /// Reads the selected documents, and compares those that the cluster has already. Writes nothing.
@@ -142,9 +161,12 @@ pub async fn start<'a>(checked: Checked<'a>) -> Result<Started<'a>, JobError> {
     let Checked(restore) = checked;
     let Selection { archive, ref targets, .. } = restore.selection;
     let incomplete: Vec<&Target> = targets.iter().filter(|target| !target.is_complete(archive.manifest())).collect();
-    let is_marked = marks::begin(restore.observer, &restore.client, archive, &incomplete).await?;
-    let is_marked = is_marked || targets.iter().any(|target| target.is_marked);
-    Ok(Started { restore, is_marked })
+    let marks = match marks::begin(restore.observer, &restore.client, archive, &incomplete).await? {
+        _ if targets.iter().any(|target| target.is_marked && !target.is_hidden) => Marks::Visible,
+        Marks::None if targets.iter().any(|target| target.is_hidden) => Marks::Hiding,
+        marks => marks,
+    };
+    Ok(Started { restore, marks })
 }
 
 impl Checked<'_> {
@@ -152,44 +174,81 @@ impl Checked<'_> {
     pub fn targets(&self) -> &[Target] {
         &self.0.selection.targets
     }
+
+    /// Says what the restore would change beside the containers.
+    pub fn tell_changes(&self) {
+        self.0.changes.tell(self.0.observer);
+    }
 }
 
 impl Started<'_> {
     /// Whether another restore can continue this one. Clusters of earlier releases cannot keep the marks for that.
     pub fn is_resumable(&self) -> bool {
-        self.is_marked
+        self.marks != Marks::None
     }
 
-    /// Creates, fills and configures the containers, and removes their marks unless a document was rejected.
+    /// Creates, fills, configures and protects the containers, and removes their marks unless a document was rejected.
     #[phoenixmldb_types::boxed]
     pub async fn store(&mut self) -> Result<Done, JobError> {
-        let is_marked = self.is_marked;
+        let mut done = Done::default();
+        let Restore { observer, ref client, ref mut changes, .. } = self.restore;
+        done.missing.extend(changes.begin(observer, client).await?);
+        let Selection { archive, ref targets, .. } = self.restore.selection;
+        let has_documents = targets.iter().any(|target| !target.is_complete(archive.manifest()));
+        if self.marks != Marks::Hiding && has_documents {
+            let imported = changes.import(observer, client, None).await?;
+            done.missing_nodes.extend(imported.into_iter().flat_map(|imported| imported.missing_nodes));
+        }
+        Box::pin(self.fill(&mut done)).await?;
+        let Restore { observer, ref selection, .. } = self.restore;
+        if self.marks != Marks::None && done.refused > 0 && !selection.options.allow_partial {
+            observer.note("the restore stays unfinished; to do without the rejected documents, add --allow-partial");
+            return Ok(done);
+        }
+        if selection.targets.iter().any(|target| target.name.as_str() == ENDPOINTS_CONTAINER) {
+            observer.note("in another cluster, endpoints that run with a role answer 500 until you deploy them again: phoenixmldb-cluster deploy FOLDER");
+        }
+        Box::pin(self.finish(&mut done)).await?;
+        Ok(done)
+    }
+
+    /// Creates the containers, and stores their histories and documents.
+    async fn fill(&mut self, done: &mut Done) -> Result<(), JobError> {
+        let marks = self.marks;
         let Restore { observer, storage, ref client, ref mut selection, .. } = self.restore;
         let mut progress = Progress::new(observer, Stage::Restored, selection.documents());
         let Selection { archive, options, ref mut targets } = *selection;
         let manifest = archive.manifest();
         // A mark is visible only on a container that exists. Without marks, an interruption should leave as few incomplete
         // containers as possible.
-        if is_marked {
+        if marks != Marks::None {
             for target in targets.iter_mut().filter(|target| !target.exists) {
                 create(client, manifest, target).await?;
             }
         }
-        let mut done = Done::default();
+        let dates = Dates::of(observer, client, manifest).await?;
         let mut in_volumes = Vec::new();
+        let mut undated = Vec::new();
         for target in &mut *targets {
             if target.is_complete(manifest) {
                 done.containers += 1;
                 done.there += target.there;
                 continue;
             }
-            if !is_marked {
+            if marks == Marks::None {
                 create(client, manifest, target).await?;
             }
-            if archive.volumes().is_empty() {
-                done.store(client, archive, target, |_, _| true, &mut progress).await?;
-            } else {
-                in_volumes.push(target.clone());
+            if marks == Marks::Hiding && (target.is_hidden || !target.exists) {
+                target.dates = prepare_dates(observer, client, manifest, options, target, dates).await?;
+            }
+            undated.extend(target.dates.is_none().then(|| target.name.to_string()));
+            match target.dates {
+                _ if !archive.volumes().is_empty() => in_volumes.push(target.clone()),
+                Some(dates) => {
+                    done.store_history(client, archive, target, &mut progress).await?;
+                    done.store_dated(client, archive, target, dates, &mut progress).await?;
+                }
+                None => done.store(client, archive, target, |_, _| true, &mut progress).await?,
             }
         }
         if !in_volumes.is_empty() {
@@ -198,52 +257,75 @@ impl Started<'_> {
                 volume::store(Context { client, storage, observer }, options.workers, archive, &in_volumes).await?;
             stored.into_iter().for_each(|volume| done.add_all(volume));
         }
-        targets::check_present(client, targets).await?;
-        // After the documents, so that none expires during the restore; before the marks end, so that a failure is resumed.
-        for target in targets.iter().filter(|target| !target.exists || target.is_marked) {
-            indexes::build_deferred(observer, client, target.name.as_str(), &manifest.containers[target.place].indexes)
-                .await?;
-            rules::restore(observer, client, target.name.as_str(), &manifest.containers[target.place].rules).await?;
-            let saved = settings_of(&manifest.containers[target.place]);
-            let settings =
-                ContainerSettings { expire_after_ms: saved.expire_after_ms.filter(|_| !options.no_expiry), ..saved };
-            apply_settings(observer, client, target.name.as_str(), settings).await?;
-        }
-        if is_marked && (done.refused == 0 || options.allow_partial) {
-            marks::end(client, archive, targets).await?;
-            targets::check_present(client, targets).await?;
-        }
-        if is_marked && done.refused > 0 && !options.allow_partial {
-            observer.note("the restore stays unfinished; to do without the rejected documents, add --allow-partial");
-        }
-        if targets.iter().any(|target| target.name.as_str() == ENDPOINTS_CONTAINER) {
-            observer.note("in another cluster, endpoints that run with a role answer 500 until you deploy them again: phoenixmldb-cluster deploy FOLDER");
-        }
-        Ok(done)
-    }
-
-    /// Restores the users, if any were given, and returns the nodes that the change has not reached. Call it last:
-    /// afterwards the cluster may require a login that the client does not have.
-    #[phoenixmldb_types::boxed]
-    pub async fn restore_users(&self) -> Result<Vec<String>, JobError> {
-        let Restore { observer, client, users: Some(users), .. } = &self.restore else { return Ok(Vec::new()) };
-        let done = client.import_access(users, false).await.map_err(|error| {
-            let error = JobError::from(error);
-            JobError {
-                is_partial: true,
-                why: format!("the documents were restored, but the users were not: {}", error.why),
-                ..error
-            }
-        })?;
-        observer.note(&format!("{} restored, with roles and API keys", plural(done.users as usize, "user")));
-        if !done.left_out.is_empty() {
-            observer.note(&format!(
-                "skipped because the cluster has different users with these names: {}",
-                done.left_out.join(", ")
+        if !undated.is_empty() {
+            let containers = undated.join(", ");
+            done.missing.push(format!(
+                "the documents of {containers} have new dates and no history, because the cluster or the start of the restore \
+                 predates the finalized upgrade to this release"
             ));
         }
-        Ok(done.missing_nodes)
+        targets::check_present(client, targets).await
     }
+
+    /// Applies what must not reject a document or a version, protects the containers, and lets them appear.
+    async fn finish(&mut self, done: &mut Done) -> Result<(), JobError> {
+        let Restore { observer, ref client, ref selection, ref mut changes, .. } = self.restore;
+        let Selection { archive, options, ref targets } = *selection;
+        // Before the marks end, so that a failure is resumed.
+        for target in targets.iter().filter(|target| !target.exists || target.is_marked) {
+            let (name, saved) = (target.name.as_str(), &archive.manifest().containers[target.place]);
+            done.missing.extend(indexes::build_deferred(observer, client, name, &saved.indexes).await?);
+            done.missing.extend(rules::restore(client, name, &saved.rules).await?);
+            if target.dates.is_none() {
+                done.missing.extend(try_settings(observer, client, name, settings(saved, options)).await?);
+            }
+        }
+        targets::check_present(client, targets).await?;
+        let ending =
+            if self.marks == Marks::None { None } else { Some(marks::ending(client, archive, targets).await?) };
+        if let Some(imported) = changes.import(observer, client, ending.clone()).await? {
+            done.missing_nodes = imported.missing_nodes;
+            let skipped = |name| format!("user {name} was not restored, because another one took that name meanwhile");
+            done.missing.extend(imported.left_out.iter().map(skipped));
+            if imported.finished {
+                return Ok(());
+            }
+        }
+        let Some(ending) = ending else { return Ok(()) };
+        marks::end(client, ending).await?;
+        targets::check_present(client, targets).await
+    }
+}
+
+fn settings(saved: &crate::Container, options: &Options) -> ContainerSettings {
+    let saved = settings_of(saved);
+    ContainerSettings { expire_after_ms: saved.expire_after_ms.filter(|_| !options.no_expiry), ..saved }
+}
+
+/// Readies a hidden container for versions with their dates. `None`: the cluster cannot store those yet.
+async fn prepare_dates(
+    observer: &dyn Observer,
+    client: &Client,
+    manifest: &Manifest,
+    options: &Options,
+    target: &Target,
+    dates: Dates,
+) -> Result<Option<Dates>, JobError> {
+    let (name, saved) = (target.name.as_str(), &manifest.containers[target.place]);
+    let client = &target.bind(client);
+    match client.prepare_restore(name, None).await {
+        Err(error) if needs_upgrade(&error) => return Ok(None),
+        prepared => prepared?,
+    }
+    // Before the versions, which would otherwise be collected. Nothing expires while the container is hidden.
+    if let Some(why) = try_settings(observer, client, name, settings(saved, options)).await? {
+        return Err(JobError::new(Cause::Failed, why));
+    }
+    let oldest = saved.history.as_ref().map(|history| history.oldest);
+    if saved.keeps_history() {
+        client.prepare_restore(name, Some(oldest.unwrap_or(u64::MAX).min(dates.kept))).await?;
+    }
+    Ok(Some(dates.with_history(oldest)))
 }
 
 async fn create(client: &Client, manifest: &Manifest, target: &mut Target) -> Result<(), JobError> {

@@ -1,4 +1,4 @@
-//! Stores the documents of a backup in containers that exist.
+//! Stores the documents of a backup in containers that exist, as new versions. `versions` keeps their dates instead.
 
 use super::targets::Target;
 use crate::job::calls::Calls;
@@ -22,13 +22,13 @@ use tokio::io::{AsyncRead, ReadBuf};
 const NAMED_MAX: usize = 20;
 
 /// Most text in one batch, in bytes. A document of that size is sent alone.
-const BATCH_BYTES: u64 = 256 << 10;
+pub(super) const BATCH_BYTES: u64 = 256 << 10;
 
 /// Most text that is read ahead to be divided by shard, in bytes: a batch for each of 256 shards.
-const WINDOW_BYTES_MAX: u64 = 256 * BATCH_BYTES;
+pub(super) const WINDOW_BYTES_MAX: u64 = 256 * BATCH_BYTES;
 
 /// Batches or single documents in flight: enough to keep all shards busy.
-const CALLS_MAX: usize = 8;
+pub(super) const CALLS_MAX: usize = 8;
 
 /// Documents of one batch that are sent alone at the same time.
 const ALONE_CALLS_MAX: usize = 8;
@@ -48,16 +48,22 @@ pub struct Done {
     pub refused: u64,
     /// The first refused ones, with the reason.
     pub named: Vec<(String, String)>,
+    /// What else the backup has that the cluster has not taken, each with the reason.
+    #[serde(default)]
+    pub missing: Vec<String>,
+    /// The nodes that have not confirmed the restored users.
+    #[serde(default)]
+    pub missing_nodes: Vec<String>,
 }
 
-enum Stored {
+pub(super) enum Stored {
     Now(u64),
     Before,
     Refused { what: String, why: String },
 }
 
 /// Lets a request read from an archive. The reads are short, so they may block.
-struct Blocking<R>(R);
+pub(super) struct Blocking<R>(pub(super) R);
 
 impl<R: Read + Unpin> AsyncRead for Blocking<R> {
     fn poll_read(self: Pin<&mut Self>, _: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
@@ -143,7 +149,7 @@ impl Done {
         self.named.truncate(NAMED_MAX);
     }
 
-    fn add(&mut self, stored: Stored) {
+    pub(super) fn add(&mut self, stored: Stored) {
         match stored {
             Stored::Now(bytes) => (self.documents, self.bytes) = (self.documents + 1, self.bytes + bytes),
             Stored::Before => self.there += 1,
@@ -256,7 +262,12 @@ async fn store_binary<R: Read + Seek>(
 }
 
 /// A document that is already there is expected only in a container that existed before.
-fn outcome<T>(target: &Target, name: &str, bytes: u64, stored: Result<T, ClientError>) -> Result<Stored, JobError> {
+pub(super) fn outcome<T>(
+    target: &Target,
+    name: &str,
+    bytes: u64,
+    stored: Result<T, ClientError>,
+) -> Result<Stored, JobError> {
     match stored {
         Ok(_) => Ok(Stored::Now(bytes)),
         Err(error) if target.exists && matches!(error.code(), Some(Code::DocumentExists | Code::VersionConflict)) => {

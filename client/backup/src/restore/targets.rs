@@ -1,5 +1,6 @@
 //! Which container of a backup becomes which container of the cluster, and whether there is room for it.
 
+use super::dates::Dates;
 use super::indexes::deferred;
 use crate::job::containers::{confirmed, described};
 use crate::job::{Cause, JobError};
@@ -35,6 +36,12 @@ pub struct Target {
     pub there: u64,
     /// The documents to replace, each only while it has this version.
     outdated: BTreeMap<String, u64>,
+    /// An earlier run has stored all versions, and gone on to the indexes.
+    #[serde(default)]
+    pub(super) is_filled: bool,
+    /// `None` if the cluster gives the documents new dates.
+    #[serde(default)]
+    pub(super) dates: Option<Dates>,
 }
 
 impl Target {
@@ -50,11 +57,17 @@ impl Target {
             is_repeated: false,
             there: 0,
             outdated: BTreeMap::new(),
+            is_filled: false,
+            dates: None,
         }
     }
 
     pub(crate) fn replacing(self, outdated: BTreeMap<String, u64>) -> Self {
         Self { outdated, ..self }
+    }
+
+    pub(super) fn repeated(self) -> Self {
+        Self { is_repeated: true, ..self }
     }
 
     pub(super) fn put_options(&self, name: &str, metadata: Option<BTreeMap<String, String>>) -> PutOptions {
@@ -69,7 +82,13 @@ impl Target {
 
     /// Whether the cluster has the container with all documents of the backup.
     pub(super) fn is_complete(&self, manifest: &Manifest) -> bool {
-        self.exists && self.there == manifest.containers[self.place].documents
+        let is_counted = !self.is_amid_history(manifest) && self.there == manifest.containers[self.place].documents;
+        self.exists && (self.is_filled || is_counted)
+    }
+
+    /// While a history is being restored, the number of documents says nothing about the progress.
+    pub(super) fn is_amid_history(&self, manifest: &Manifest) -> bool {
+        self.is_hidden && manifest.containers[self.place].history.is_some()
     }
 }
 
@@ -134,6 +153,7 @@ pub(super) async fn find<R: Read + Seek>(
         let mut options = found.options.unwrap_or_default();
         if found.unfinished_restore.is_some() {
             let deferred = deferred(&expected.indexes).iter();
+            target.is_filled = deferred.clone().any(|index| options.indexes.contains(index));
             options.indexes.extend(Vec::from_iter(deferred.filter(|index| !options.indexes.contains(index)).cloned()));
         }
         if comparable(options) != comparable(expected) {
@@ -150,6 +170,7 @@ pub(super) async fn find<R: Read + Seek>(
         target.exists = true;
         target.id = Some(found.id);
         target.is_hidden = found.unfinished_restore.as_ref().is_some_and(|restore| restore.atomic);
+        target.is_filled &= target.is_hidden;
         target.is_marked = found.unfinished_restore.is_some();
     }
     Ok(())

@@ -17,6 +17,9 @@ use std::path::Path;
 struct Share {
     chain: VolumeChain,
     targets: Vec<VolumeTarget>,
+    /// Store the histories instead of the documents.
+    #[serde(default, rename = "isHistory")]
+    is_history: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -34,7 +37,11 @@ impl Share {
             target.is_repeated = number > 1;
             VolumeTarget { saved_id: archive.manifest().containers[target.place].id, target }
         };
-        Self { chain: archive.volumes()[volume].clone(), targets: targets.iter().map(target).collect() }
+        Self {
+            chain: archive.volumes()[volume].clone(),
+            targets: targets.iter().map(target).collect(),
+            is_history: false,
+        }
     }
 
     /// The volume, and the targets with their places in its manifest.
@@ -111,7 +118,11 @@ impl VolumeTask for StoreVolume {
             let mut progress = Progress::new(context.observer, Stage::Restored, 0);
             let mut done = Done::default();
             for target in &targets {
-                done.store(&client, &volume, target, |_, _| true, &mut progress).await?;
+                match target.dates {
+                    _ if self.0.is_history => done.store_history(&client, &volume, target, &mut progress).await?,
+                    Some(dates) => done.store_dated(&client, &volume, target, dates, &mut progress).await?,
+                    None => done.store(&client, &volume, target, |_, _| true, &mut progress).await?,
+                }
             }
             progress.report();
             Ok(done)
@@ -147,6 +158,12 @@ pub(super) async fn store(
     archive: &Archive<Input>,
     targets: &[Target],
 ) -> Result<Vec<Done>, JobError> {
-    let task = |attempt| StoreVolume(Share::of(archive, targets, attempt));
-    workers.run(context, tasks(Stage::Restored, archive, targets, task)).await
+    let mut done = Vec::new();
+    // All histories come first: after a change of its shard key, a document is in another volume than its history.
+    let has_history = targets.iter().any(|target| target.dates.is_some_and(|dates| dates.history_oldest.is_some()));
+    for is_history in has_history.then_some(true).into_iter().chain([false]) {
+        let task = |attempt| StoreVolume(Share { is_history, ..Share::of(archive, targets, attempt) });
+        done.extend(workers.run(context, tasks(Stage::Restored, archive, targets, task)).await?);
+    }
+    Ok(done)
 }

@@ -162,9 +162,14 @@ impl Storage {
         Archive::open(self.identities.unwrap(self.guarded(input))?)
     }
 
-    /// Opens one archive without its base, and reads only its manifest.
+    /// Opens one archive without its base, and reads only its manifest. Error: it is a volume, whatever its name says.
     pub fn open(&self, path: &Path) -> Result<Archive<Input>, JobError> {
         let archive = self.archive(self.input(path)?)?;
+        if archive.manifest().range.is_some() {
+            let why = format!("{} is one volume of a backup, and has only a part of its documents", path.display());
+            return Err(JobError::new(Cause::Failed, why)
+                .next("name the archive that is beside its directory; if this file is in a repository, move it out"));
+        }
         if archive.manifest().volumes.is_empty() {
             return Ok(archive);
         }

@@ -2,8 +2,9 @@
 //! behind.
 
 use crate::job::extended;
-use crate::job::{Cause, JobError, quoted};
+use crate::job::{Cause, JobError};
 use fs_err::File;
+use phoenixmldb_types::shell;
 use std::fs::TryLockError;
 use std::io::ErrorKind;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
@@ -61,7 +62,7 @@ impl NewFile {
     /// another process writes the same file.
     pub(crate) fn create(path: &Path, may_replace: bool) -> Result<Self, JobError> {
         if path.file_name().is_none() || path.is_dir() {
-            let next = format!("--to {}", quoted(&path.join("backup.tar").display().to_string()));
+            let next = format!("--to {}", shell::path(path.join("backup.tar")));
             return Err(JobError::new(Cause::Failed, format!("{} is a directory", path.display())).next(next));
         }
         check_name(path, may_replace)?;

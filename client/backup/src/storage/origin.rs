@@ -3,9 +3,10 @@
 use super::locations::Storage;
 use super::pipes::check_one_input;
 use super::repository::Repository;
-use crate::job::{Cause, JobError, Observer, quoted};
+use crate::job::{Cause, JobError, Observer};
 use crate::{Archive, Input};
 use phoenixmldb_types::ContainerName;
+use phoenixmldb_types::shell;
 use std::path::{Path, PathBuf};
 
 /// Identifies a backup, together with the path of an archive or a repository.
@@ -70,13 +71,8 @@ impl Origin {
 
 pub(crate) fn open_file(storage: &Storage, file: &Path) -> Result<Archive<Input>, JobError> {
     if storage.list(file)?.is_some() {
-        let next = format!("phoenixmldb-cluster backup ls {}", quoted(&file.display().to_string()));
+        let next = format!("phoenixmldb-cluster backup ls {}", shell::path(file));
         return Err(JobError::new(Cause::Failed, format!("{} is a directory", file.display())).next(next));
     }
-    let archive = storage.open(file)?;
-    if archive.manifest().range.is_some() {
-        let why = format!("{} is one volume of a backup, and has only a part of its documents", file.display());
-        return Err(JobError::new(Cause::Failed, why).next("name the archive that is beside its directory"));
-    }
-    Ok(archive)
+    storage.open(file)
 }

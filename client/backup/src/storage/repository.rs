@@ -3,10 +3,11 @@
 use super::locations::Storage;
 use crate::chain::Chain;
 use crate::job::time_of_day::time;
-use crate::job::{Cause, JobError, quoted};
+use crate::job::{Cause, JobError};
 use crate::repository::{Catalog, Name, Record, Stored};
 use crate::{Archive, BackupError, Input, sha256_of};
 use phoenixmldb_bucket::Object;
+use phoenixmldb_types::shell;
 use phoenixmldb_types::{ContainerName, Timestamp};
 use std::path::{Path, PathBuf};
 
@@ -37,7 +38,7 @@ impl<'a> Repository<'a> {
     }
 
     fn list_command(&self) -> String {
-        format!("phoenixmldb-cluster backup ls {}", quoted(&self.folder.display().to_string()))
+        format!("phoenixmldb-cluster backup ls {}", shell::path(self.folder))
     }
 
     pub(crate) fn open(&self, name: Name) -> Result<Archive<Input>, JobError> {

@@ -21,8 +21,8 @@ impl Storage {
     fn open_volume(&self, volume: &VolumeFile) -> Result<Archive<Input>, JobError> {
         self.check_volume(&volume.path)?;
         let path = volume.path.display();
-        let archive =
-            self.open(&volume.path).map_err(|error| JobError { why: format!("{path}: {}", error.why), ..error })?;
+        let archive = self.input(&volume.path).and_then(|input| Ok(self.archive(input)?));
+        let archive = archive.map_err(|error| JobError { why: format!("{path}: {}", error.why), ..error })?;
         if archive.sha256() != volume.manifest_sha256 {
             return Err(BackupError::damaged(&path.to_string(), "it is not the volume that the backup lists").into());
         }
@@ -50,7 +50,11 @@ impl Storage {
 
     /// Reads every byte of a backup. Error: something is damaged.
     pub fn read_whole(&self, archive: &Archive<Input>) -> Result<(), JobError> {
-        let read = |archive: &Archive<Input>| archive.all_documents().try_for_each(|document| document.map(drop));
+        let read = |archive: &Archive<Input>| {
+            archive.all_documents().try_for_each(|document| document.map(drop))?;
+            let mut histories = (0..archive.manifest().containers.len()).flat_map(|place| archive.history(place));
+            histories.try_for_each(|version| version.map(drop))
+        };
         if archive.volumes().is_empty() {
             return Ok(read(archive)?);
         }

@@ -17,6 +17,8 @@ pub(super) struct Wanted {
     pub(super) container: Container,
     /// By the clock, it was created after the snapshot.
     is_later: bool,
+    /// Why its schemas are missing, if they are.
+    missing: Option<String>,
 }
 
 pub(super) struct Containers<'a> {
@@ -25,11 +27,12 @@ pub(super) struct Containers<'a> {
     what: &'a Options,
     at: u64,
     listed: Vec<Container>,
+    missing: Vec<String>,
 }
 
 impl<'a> Containers<'a> {
     pub(super) fn new(observer: &'a dyn Observer, client: &'a Client, what: &'a Options, at: u64) -> Self {
-        Self { observer, client, what, at, listed: Vec::new() }
+        Self { observer, client, what, at, listed: Vec::new(), missing: Vec::new() }
     }
 
     /// Only a moment that was asked for can precede containers.
@@ -49,21 +52,22 @@ impl<'a> Containers<'a> {
         let mut wanted = Vec::new();
         for info in chosen.containers {
             let is_later = self.may_be_early() && info.created_ms > Timestamp(at).ms();
-            let rules = rules::saved(observer, client, &info, what.stale).await?;
+            let (rules, missing) = Box::pin(rules::read(client, &info, what.stale)).await?;
             let mut container = settings(info, rules)?;
             earlier_time::rewind_expiry(cluster, &mut container, at);
-            wanted.push(Wanted { container, is_later });
+            wanted.push(Wanted { container, is_later, missing });
         }
         Ok(wanted)
     }
 
-    pub(super) async fn add(&mut self, Wanted { container, is_later }: Wanted, end: End) {
+    pub(super) async fn add(&mut self, Wanted { container, is_later, missing }: Wanted, end: End) {
         match end {
             End::Whole { documents: 0, .. } if is_later => {}
             End::Whole { documents, bytes, digest } => {
                 if self.what.at.is_some() {
                     earlier_time::note_other_holder(self.observer, self.client, container.name.as_str(), self.at).await;
                 }
+                self.missing.extend(missing);
                 self.listed.push(Container { documents, bytes, digest, ..container });
             }
             End::Deleted => {
@@ -73,12 +77,13 @@ impl<'a> Containers<'a> {
         }
     }
 
-    pub(super) fn finish(self) -> Result<Vec<Container>, JobError> {
+    /// Returns the containers, and what is missing of them.
+    pub(super) fn finish(self) -> Result<(Vec<Container>, Vec<String>), JobError> {
         if self.may_be_early() && self.listed.is_empty() {
             let why = format!("no container existed at {}", time(self.at));
             return Err(JobError::new(Cause::Failed, why).next("choose a later time, or omit --at"));
         }
-        Ok(self.listed)
+        Ok((self.listed, self.missing))
     }
 }
 
@@ -102,5 +107,6 @@ fn settings(container: ContainerInfo, rules: SavedRules) -> Result<Container, Jo
         bytes: 0,
         digest: None,
         layers: Vec::new(),
+        history: None,
     })
 }

@@ -7,6 +7,8 @@
 //! | `passes` | chooses the moment, and writes the archive |
 //! | `containers` | which containers the manifest lists, and their settings |
 //! | `pass` | adds to an archive what it lacks of each container |
+//! | `history` | adds the earlier versions of a container |
+//! | `configuration` | users, protection and settings |
 //! | `volumes`, `volume` | has the nodes write the documents; the task of one node |
 //! | `unfinished` | the plans of backups that the nodes have not finished |
 //! | `pin` | keeps the versions of that moment |
@@ -15,8 +17,10 @@
 //! | `earlier_time` | the names and settings that containers had at an earlier time |
 
 mod changes;
+mod configuration;
 mod containers;
 mod earlier_time;
+mod history;
 mod overwrite;
 mod pass;
 mod passes;
@@ -31,7 +35,7 @@ use crate::encryption::Recipients;
 use crate::job::{JobError, Observer};
 use crate::storage::Storage;
 use crate::tasks::{Context, Workers};
-use crate::{Archive, Input, Secrets};
+use crate::{Archive, Input};
 use overwrite::unfinished_restores;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::LastBackup;
@@ -56,8 +60,6 @@ pub struct Options {
     pub overwrite: bool,
     /// The keys to encrypt to; without any, the archive is not encrypted.
     pub recipients: Recipients,
-    /// The users, roles and API keys to include.
-    pub sealed_secrets: Option<Secrets>,
     /// The longest time to read at one timestamp; by default, as long as the cluster retains it.
     pub round: Option<Duration>,
     /// Who reads the documents. The nodes write them to volumes beside the archive.
@@ -128,7 +130,7 @@ impl Backup<'_> {
             "warning: the restore of {containers} is unfinished, so this backup may lack documents; keep the earlier \
              backups"
         ));
-        } else if options.containers.is_empty() && !options.stale {
+        } else if options.containers.is_empty() && !options.stale && written.missing.is_empty() {
             let backup = LastBackup {
                 at_ms: Timestamp(manifest.source.timestamp).ms(),
                 documents: manifest.documents(),

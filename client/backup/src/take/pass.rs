@@ -64,7 +64,7 @@ pub(super) enum End {
 }
 
 /// Why a document or a page cannot be read.
-enum Unread {
+pub(super) enum Unread {
     /// The container does not exist any more.
     Deleted,
     /// The cluster no longer has the versions of the timestamp.
@@ -220,7 +220,7 @@ impl<W: Write> Pass<'_, '_, W> {
         Ok(End::Whole { documents, bytes, digest: Some(digest.0) })
     }
 
-    fn read_options(&self) -> ReadOptions {
+    pub(super) fn read_options(&self) -> ReadOptions {
         let consistency = if self.is_stale { Consistency::Unspecified } else { Consistency::Strong };
         ReadOptions { consistency, at_timestamp: Some(self.at), ..ReadOptions::default() }
     }
@@ -296,16 +296,16 @@ impl<W: Write> Pass<'_, '_, W> {
         Ok(true)
     }
 
-    fn add(&mut self, line: &Document) -> Result<(), Unread> {
+    pub(super) fn add(&mut self, line: &Document) -> Result<(), Unread> {
         self.progress.add(line.content.len() as u64);
         Ok(self.writer.add(line)?)
     }
 
     async fn add_deferred(&mut self, info: &DocumentInfo) -> Result<(), Unread> {
-        let mut added = self.add_streamed(info).await;
+        let mut added = self.add_streamed(info, self.read_options(), 0).await;
         if matches!(added, Err(Unread::Late(_))) && !self.is_fixed {
             self.renew().await?;
-            added = self.add_streamed(info).await;
+            added = self.add_streamed(info, self.read_options(), 0).await;
         }
         match added {
             Err(Unread::Missing(_)) if self.is_mixed => self.add(&Document::deletion(parse(&info.name)?)),
@@ -313,11 +313,16 @@ impl<W: Write> Pass<'_, '_, W> {
         }
     }
 
-    async fn add_streamed(&mut self, info: &DocumentInfo) -> Result<(), Unread> {
+    pub(super) async fn add_streamed(
+        &mut self,
+        info: &DocumentInfo,
+        options: ReadOptions,
+        replaced_by: u64,
+    ) -> Result<(), Unread> {
         let failed = |error| unread(error, &path(info));
-        let opened = in_chunks(&self.client, &info.container, &info.name, self.read_options()).await;
+        let opened = in_chunks(&self.client, &info.container, &info.name, options).await;
         let mut reader = opened.map_err(failed)?;
-        let head = line(info, reader.head())?;
+        let head = Document { replaced_by, ..line(info, reader.head())? };
         let is_binary = head.media_type.is_some();
         let mut document = self.writer.add_streamed(head)?;
         let mut bytes = 0;
@@ -389,7 +394,7 @@ async fn fetch_batch(
 }
 
 /// Reads a document, if one message of limited size can deliver it at the timestamp.
-async fn fetch(
+pub(super) async fn fetch(
     client: &Client,
     info: &DocumentInfo,
     options: &ReadOptions,
@@ -405,13 +410,15 @@ async fn fetch(
     }
 }
 
-fn line(info: &DocumentInfo, got: GetDocumentResponse) -> Result<Document, JobError> {
+pub(super) fn line(info: &DocumentInfo, got: GetDocumentResponse) -> Result<Document, JobError> {
     let head = Document {
         name: parse(&info.name)?,
         version: info.version,
         // The change feed does not have it.
         created_ms: got.document.as_ref().map_or(info.created_ms, |read| read.created_ms),
         modified_ms: info.modified_ms,
+        replaced_by: 0,
+        expired: false,
         metadata: got.metadata.unwrap_or_default().values,
         // Not that of the listing: a pass that mixes snapshots may have read a later version.
         media_type: got.document.map(|read| read.media_type).filter(|media_type| !media_type.is_empty()),
@@ -422,7 +429,7 @@ fn line(info: &DocumentInfo, got: GetDocumentResponse) -> Result<Document, JobEr
 }
 
 /// Classifies the failure to read `what`, a container or a document.
-fn unread(error: ClientError, what: &str) -> Unread {
+pub(super) fn unread(error: ClientError, what: &str) -> Unread {
     let code = error.code();
     let error = JobError::from(error);
     let error = JobError { why: format!("{what}: {}", error.why), ..error };

@@ -10,12 +10,12 @@
 //! or not at all. The snapshot is pinned. If its versions are removed all the same, a new timestamp is
 //! chosen and the pass continues. Further passes read only what has changed, until one needs a single timestamp.
 
-use super::Options;
 use super::changes::Changes;
 use super::containers::Containers;
 use super::overwrite::Existing;
 use super::pass::Pass;
 use super::pin::Pin;
+use super::{Options, configuration};
 use crate::job::containers::{known, new_timestamp};
 use crate::job::progress::{Progress, Stage};
 use crate::job::time_of_day::{real_time_ms, time};
@@ -83,6 +83,15 @@ pub(super) struct Base {
     pub(super) method: Method,
 }
 
+impl Base {
+    /// The containers whose history the base has. A comparison does not notice if the cluster has lost versions, so it trusts none.
+    pub(super) fn histories(&self) -> Vec<u64> {
+        let is_verified = !matches!(self.method, Method::Comparison(_));
+        let saved = self.record.containers.iter().filter(|totals| is_verified && totals.history_oldest.is_some());
+        saved.map(|totals| totals.id).collect()
+    }
+}
+
 /// How the changes since the base are found.
 pub(super) enum Method {
     Feed(Changes),
@@ -109,6 +118,17 @@ pub struct Written {
     /// The size after compression and encryption, without the volumes.
     pub file_bytes: u64,
     pub(super) file_sha256: String,
+    /// What could not be saved, each with the reason.
+    pub(super) missing: Vec<String>,
+}
+
+impl Written {
+    /// The error for an archive that has the documents, but lacks something else.
+    pub(super) fn failure(&self) -> Option<JobError> {
+        let why = format!("the documents were saved, but {}", self.missing.join("; "));
+        let next = "keep this backup and the earlier ones; remove the cause, and take another";
+        (!self.missing.is_empty()).then(|| JobError::partial(why).next(next))
+    }
 }
 
 /// A backup that has been published.
@@ -136,9 +156,8 @@ pub(super) async fn write(
     let scratch_folder = if recipients.keys().is_empty() { destination.scratch_folder() } else { std::env::temp_dir() };
     let output = recipients.wrap(Measured::new(destination))?;
     let mut writer = Writer::new(output, Timestamp(at).ms() / 1_000).with_scratch_folder(&scratch_folder);
-    if let Some(secrets) = what.sealed_secrets.clone() {
-        writer.keep(secrets);
-    }
+    let histories = base.as_ref().map(Base::histories).unwrap_or_default();
+    let base_at = base.as_ref().map(|base| base.record.timestamp);
     let since = base.as_ref().map(|base| base.record.as_base());
     let (changes, compared) = match base.map(|base| base.method) {
         Some(Method::Feed(changes)) => (changes, None),
@@ -173,11 +192,26 @@ pub(super) async fn write(
             let end = pass.copy(&wanted.container).await?;
             containers.add(wanted, end).await;
         }
-        let containers = containers.finish()?;
+        let (mut containers, mut missing) = containers.finish()?;
         if !pass.is_mixed {
+            for container in containers.iter_mut().filter(|container| container.keeps_history()) {
+                let base = base_at.filter(|_| histories.contains(&container.id));
+                match Box::pin(pass.add_history(container, base)).await? {
+                    Ok(history) => container.history = Some(history),
+                    Err(why) => missing.push(why),
+                }
+            }
+            let configuration = Box::pin(configuration::saved(observer, client, what, &mut missing)).await?;
+            let writer = writer.with_configuration(Some(configuration));
             let (output, manifest) = writer.finish(source(&cluster, at), since, containers)?;
             let stored = output.finish()?;
-            return Ok(Written { manifest, cluster, file_bytes: stored.bytes(), file_sha256: stored.sha256() });
+            return Ok(Written {
+                manifest,
+                cluster,
+                file_bytes: stored.bytes(),
+                file_sha256: stored.sha256(),
+                missing,
+            });
         }
         at = new_timestamp(client).await?;
         observer.note("the snapshot is no longer retained; reading what has changed since the backup began");

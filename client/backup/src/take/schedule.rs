@@ -237,7 +237,7 @@ impl Run<'_> {
         if !record.volumes.is_empty() {
             volumes::tidy(self.context(), &path, &record.volumes, &[]);
         }
-        Ok(Ok(Taken { path, written, expired: None, failure: None }))
+        Ok(Ok(Taken { path, failure: written.failure(), written, expired: None }))
     }
 
     /// Returns the newest backup if its record is readable. Error: the new backup does not belong in this repository.
@@ -350,6 +350,11 @@ impl Run<'_> {
         if backups > 0 {
             if written.manifest.documents() == 0 || unfinished_restores(&written.cluster).is_some() {
                 self.observer.note("expired backups are kept while the cluster is empty or a restore is unfinished");
+                return Ok(Expiry::Deleted(0));
+            }
+            // They may have what this one lacks.
+            if !written.missing.is_empty() {
+                self.observer.note("expired backups are kept until a backup is complete");
                 return Ok(Expiry::Deleted(0));
             }
             let is_full = |stored: &&Stored| stored.name.base_ms.is_none();

@@ -138,5 +138,5 @@ pub(super) async fn run(backup: &Backup<'_>, to: &Path, base: Option<Archive<Inp
     if has_volumes || !replaced_volumes.is_empty() {
         volumes::tidy(backup.context(), to, &written.manifest.volumes, &replaced_volumes);
     }
-    Ok(Taken { path: to.to_owned(), written, expired: None, failure: None })
+    Ok(Taken { path: to.to_owned(), failure: written.failure(), written, expired: None })
 }

@@ -2,16 +2,20 @@
 
 use super::changes::Changes;
 use super::pass::{End, PAGE_ENTRIES, Pass, parse};
+use super::unfinished::Plan;
 use crate::encryption::Recipients;
 use crate::job::progress::{Progress, Stage};
-use crate::job::{JobError, extended, patient};
+use crate::job::{Cause, JobError, extended, patient};
 use crate::repository::{Record, Totals};
+use crate::storage::Storage;
 use crate::tasks::outcome::Failure;
 use crate::tasks::{Context, VolumeTask};
-use crate::volume::{Volume, VolumeChain, is_encrypted};
+use crate::volume::{Volume, VolumeChain, folder_of, is_encrypted, parse_plan, run_of};
 use crate::{Container, Earlier, Input, Measured, Since, Source, Version, Writer};
 use futures::future::BoxFuture;
+use phoenixmldb_access::{Caller, Permission, Permissions};
 use phoenixmldb_client::Client;
+use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_types::{Digest, HashRange, Timestamp};
@@ -35,6 +39,11 @@ pub(crate) struct WriteVolume {
     /// The volume of the base.
     pub(super) since: Option<Since>,
     pub(super) known: Known,
+    /// The snapshot of the base, and the containers whose histories it has.
+    #[serde(default)]
+    pub(super) base_timestamp: u64,
+    #[serde(default)]
+    pub(super) base_histories: Vec<u64>,
 }
 
 /// Where the versions are found that the base has.
@@ -69,6 +78,12 @@ pub(crate) enum Wrote {
     Unlisted(String),
 }
 
+/// The refusal of a task that no backup command sends.
+pub(crate) fn foreign_task(why: &str) -> JobError {
+    JobError::new(Cause::Refused, format!("the task is not part of a backup: {why}"))
+        .next("take backups with: phoenixmldb-cluster backup --via-nodes")
+}
+
 /// Records what a container had at a timestamp.
 async fn list(client: &Client, container: &Container, at: u64, earlier: &mut Earlier<Input>) -> Result<u64, JobError> {
     let client = client.for_container_id(container.id);
@@ -95,6 +110,49 @@ async fn list(client: &Client, container: &Container, at: u64, earlier: &mut Ear
 }
 
 impl WriteVolume {
+    /// The volumes that it writes or reads.
+    pub(crate) fn volumes(&self) -> Vec<&Path> {
+        let base = if let Known::Stored(chain) = &self.known { chain.as_slice() } else { &[] };
+        [self.path.as_path()].into_iter().chain(base.iter().map(|volume| volume.path.as_path())).collect()
+    }
+
+    /// Error: the file is not a volume of the run that the plan belongs to. No file is read for this.
+    pub(crate) fn check_place(&self) -> Result<(), JobError> {
+        let planned = self.plan.file_name().and_then(|name| parse_plan(name.to_str()?));
+        let is_own = planned.is_some_and(|(archive, run)| {
+            self.path.parent() == Some(&*folder_of(&self.plan.with_file_name(archive)))
+                && self.path.file_name().and_then(|name| run_of(name.to_str()?)) == Some(run)
+        });
+        if is_own { Ok(()) } else { Err(foreign_task("its volume does not belong to its plan")) }
+    }
+
+    /// Blocks. Error: the plan does not call for this volume, or the caller could not take the backup that it describes.
+    pub(crate) fn check_plan(
+        &self,
+        storage: &Storage,
+        cluster: &ClusterSnapshot,
+        caller: &Caller,
+    ) -> Result<(), JobError> {
+        let file = self.plan.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let folder = self.plan.parent().unwrap_or(&self.plan);
+        let plan =
+            storage.read_each(folder, &[file], |text| serde_json::from_slice::<Plan>(text).ok())?.pop().flatten();
+        let is_planned = |Plan { purpose, ranges, containers }: &Plan| {
+            purpose.incarnation == cluster.incarnation
+                && purpose.timestamp == self.source.timestamp
+                && purpose.recipients == self.recipients
+                && ranges.contains(&self.range)
+                && self.containers.iter().all(|container| containers.contains(&container.id))
+        };
+        let plan = plan.filter(is_planned).ok_or_else(|| foreign_task("its plan does not call for this volume"))?;
+        let mut planned = cluster.containers.iter().filter(|container| plan.containers.contains(&container.id));
+        planned
+            .try_for_each(|container| {
+                caller.check_container_right(&container.name, Permissions::of(&[Permission::Get]))
+            })
+            .map_err(|denied| JobError::new(Cause::Auth, denied.to_string()).next(denied.help()))
+    }
+
     async fn write(&self, Context { client, storage, observer }: Context<'_>) -> Result<Wrote, JobError> {
         let client = patient(client).await?;
         let compared = if let Known::Stored(chain) = &self.known { Some(storage.open_volumes(chain)?) } else { None };
@@ -136,7 +194,19 @@ impl WriteVolume {
         let mut containers = Vec::new();
         for container in &self.containers {
             if let End::Whole { documents, bytes, digest } = pass.add_layer(container).await? {
-                containers.push(Container { documents, bytes, digest, layers: Vec::new(), ..container.clone() });
+                let base = self.base_histories.contains(&container.id).then_some(self.base_timestamp);
+                let history = match container.keeps_history() {
+                    true => Box::pin(pass.add_history(container, base)).await?.ok(),
+                    false => None,
+                };
+                containers.push(Container {
+                    documents,
+                    bytes,
+                    digest,
+                    layers: Vec::new(),
+                    history,
+                    ..container.clone()
+                });
             }
         }
         progress.report();
@@ -163,14 +233,8 @@ impl VolumeTask for WriteVolume {
     type Output = Wrote;
 
     fn paths(&self) -> Vec<&Path> {
-        let base = if let Known::Stored(chain) = &self.known { chain.as_slice() } else { &[] };
         // With its directory, because the receipt and the unfinished file are named by extending the path.
-        let written = self.path.ancestors().take(2);
-        [self.plan.as_path()]
-            .into_iter()
-            .chain(written)
-            .chain(base.iter().map(|volume| volume.path.as_path()))
-            .collect()
+        [self.plan.as_path()].into_iter().chain(self.path.parent()).chain(self.volumes()).collect()
     }
 
     fn needs_secret_keys(&self) -> bool {

@@ -1,6 +1,7 @@
 //! Has the nodes write the documents of a backup, one volume for each shard, and writes the archive that lists them.
 
 use super::changes::Untold;
+use super::configuration;
 use super::containers::{Containers, Wanted};
 use super::pass::{End, renamed};
 use super::passes::{Base, Inputs, Method, Snapshot, Written, source};
@@ -9,7 +10,7 @@ use super::unfinished::{self, Plan, Purpose, Run, absolute, parent, random_name}
 use super::volume::{HashVolume, Known, RECEIPT, Receipt, WriteVolume, Wrote};
 use crate::job::containers::known;
 use crate::job::{Cause, JobError, Stage};
-use crate::manifest::SavedRules;
+use crate::manifest::{History, SavedRules};
 use crate::storage::Storage;
 use crate::storage::locations::{Destination, address};
 use crate::storage::new_file::{PARTIAL, create_folder};
@@ -100,6 +101,8 @@ impl Order<'_> {
             recipients,
             since: self.base.map(since),
             known,
+            base_timestamp: self.base.map_or(0, |base| base.record.timestamp),
+            base_histories: self.base.map(Base::histories).unwrap_or_default(),
         }
     }
 
@@ -147,6 +150,14 @@ fn end_of(container: &Container, receipts: &BTreeMap<HashRange, Receipt>) -> End
         digest = digest.with(Digest(totals.digest.unwrap_or(0)));
     }
     End::Whole { documents, bytes, digest: Some(digest.0) }
+}
+
+/// The history of a container in all volumes together, which have its files. `None` if one of them lacks it.
+fn history_of(container: &Container, receipts: &BTreeMap<HashRange, Receipt>) -> Option<History> {
+    let oldest = receipts.values().try_fold(0, |oldest: u64, receipt| {
+        Some(oldest.max(receipt.containers.iter().find(|totals| totals.id == container.id)?.history_oldest?))
+    });
+    Some(History { oldest: oldest?, ..History::default() })
 }
 
 /// Returns the receipts of all volumes. A run that has produced nothing of use leaves nothing behind.
@@ -232,19 +243,27 @@ pub(super) async fn write(
         }
         containers.add(wanted, end).await;
     }
+    let (mut containers, mut missing) = containers.finish()?;
+    for container in containers.iter_mut().filter(|container| container.keeps_history()) {
+        container.history = history_of(container, &receipts);
+        if container.history.is_none() {
+            let why = "the upgrade of the cluster is not finalized, or the container was changed meanwhile";
+            missing.push(format!("the history of {} is left out: {why}", container.name));
+        }
+    }
+    let configuration = Box::pin(configuration::saved(observer, client, what, &mut missing)).await?;
     let volumes = Vec::from_iter(receipts.into_values().map(|receipt| receipt.volume));
     if let Some(why) = storage.lacking_volume(&archive, &volumes)? {
         return Err(JobError::new(Cause::Storage, why).next("let only one command write this backup, and run it again"));
     }
     let output = what.recipients.wrap(Measured::new(destination))?;
-    let mut writer = Writer::new(output, Timestamp(snapshot.at).ms() / 1_000).with_volumes(volumes);
-    if let Some(secrets) = what.sealed_secrets.clone() {
-        writer.keep(secrets);
-    }
+    let writer = Writer::new(output, Timestamp(snapshot.at).ms() / 1_000)
+        .with_volumes(volumes)
+        .with_configuration(Some(configuration));
     let since = base.map(|base| base.record.as_base());
-    let (output, manifest) = writer.finish(source(&cluster, snapshot.at), since, containers.finish()?)?;
+    let (output, manifest) = writer.finish(source(&cluster, snapshot.at), since, containers)?;
     let stored = output.finish()?;
-    Ok(Ok(Written { manifest, cluster, file_bytes: stored.bytes(), file_sha256: stored.sha256() }))
+    Ok(Ok(Written { manifest, cluster, file_bytes: stored.bytes(), file_sha256: stored.sha256(), missing }))
 }
 
 /// The runs whose files a new archive may remove: the unfinished ones, and that of the archive which it replaces.

@@ -1,4 +1,4 @@
-//! `restore`: puts the documents of a backup into an empty cluster, or one container into a running one.
+//! `restore`: puts a backup into an empty cluster, or one container into a running one.
 
 use crate::command::Command;
 use crate::commands::backup::interruption::unless_interrupted;
@@ -21,7 +21,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Restore documents from a backup
+/// Restore a database, or one container, from a backup
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -49,6 +49,9 @@ pub(crate) struct Restore {
     /// Turn the expiry of the restored containers off
     #[arg(long)]
     no_expiry: bool,
+    /// Restore only containers, without the users, protection and settings of the backup; this can expose them
+    #[arg(long)]
+    data_only: bool,
     /// Have the nodes read the volumes of a backup that they have written, in parallel
     #[arg(long)]
     via_nodes: bool,
@@ -77,6 +80,7 @@ impl Command for Restore {
             new_name: self.new_name,
             allow_partial: self.allow_partial,
             no_expiry: self.no_expiry,
+            data_only: self.data_only,
             workers: if self.via_nodes { Workers::Nodes } else { Workers::Here },
         };
         let selection = Selection::new(&archive, &options).map_err(|error| {
@@ -85,7 +89,7 @@ impl Command for Restore {
                 None => error,
             }
         })?;
-        let users = self.secrets.open(&global, archive.manifest())?;
+        let users = if self.data_only { None } else { self.secrets.open(&global, archive.manifest())? };
         let prepared =
             restore::prepare(Context { client: &client, storage: &storage, observer: &out }, selection, users).await?;
         let checked =
@@ -94,6 +98,7 @@ impl Command for Restore {
                 _ => error,
             })?;
         if self.dry_run {
+            checked.tell_changes();
             return tell_plan(&out, archive.manifest(), checked.targets());
         }
         let mut started = restore::start(checked).await?;
@@ -106,7 +111,7 @@ impl Command for Restore {
                 "delete the incomplete container, then run the command again"
             })
         })?;
-        let told = out.missing(&started.restore_users().await?);
+        let told = out.missing(&done.missing_nodes);
         tell(&out, done, begun.elapsed()).map(|exit| if exit == Exit::Ok { told } else { exit })
     }
 }
@@ -132,7 +137,7 @@ fn tell_plan(out: &Out, manifest: &Manifest, targets: &[Target]) -> Result<Exit,
 }
 
 fn tell(out: &Out, done: Done, took: Duration) -> Result<Exit, CliError> {
-    let Done { containers, documents, bytes, there, refused, named } = done;
+    let Done { containers, documents, bytes, there, refused, named, missing, .. } = done;
     if out.json() {
         let named: Vec<_> = named.iter().map(|(what, why)| json!({ "what": what, "why": why })).collect();
         out.value(
@@ -146,6 +151,11 @@ fn tell(out: &Out, done: Done, took: Duration) -> Result<Exit, CliError> {
         let (size, ms) = (bytesize::ByteSize(bytes), took.as_millis());
         let (documents, containers) = (plural(documents as usize, "document"), plural(containers, "container"));
         out.line(&format!("{documents} in {containers} restored, {size} in {ms} ms{before}{lost}"))?;
+    }
+    if !missing.is_empty() {
+        let why = format!("the documents were restored, but {}", missing.join("; "));
+        return Err(CliError::new(Exit::Partial, why)
+            .next("apply what is missing by hand, or delete the containers and restore them again"));
     }
     Ok(if refused == 0 { Exit::Ok } else { Exit::Partial })
 }

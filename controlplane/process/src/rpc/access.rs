@@ -2,8 +2,8 @@
 //! leader. Passwords and keys are hashed here, so that no other node ever sees them.
 
 use super::caller::check_encrypted;
-use super::exported_access;
 use super::verbs::Verb;
+use super::{backups, exported_access};
 use crate::gate::keys::{new_key, random};
 use crate::gate::passwords::Hashing;
 use crate::limits::MAP_WAIT_MS_MAX;
@@ -12,19 +12,20 @@ use phoenixmldb_access::{AccessError, Call, names, roles};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::access_service_server::AccessService;
 use phoenixmldb_proto::admin::{
-    AddUserRequest, AddUserResponse, ChangePasswordRequest, ChangePasswordResponse, CreateCertificateRequest,
-    CreateCertificateResponse, CreateKeyRequest, CreateKeyResponse, ExportAccessRequest, ExportAccessResponse,
-    GetAuthoritiesRequest, GetAuthoritiesResponse, ImportAccessRequest, ImportAccessResponse, KeyInfo, ListKeysRequest,
-    ListKeysResponse, ListRolesRequest, ListRolesResponse, ListUsersRequest, ListUsersResponse, RemoveKeyRequest,
-    RemoveKeyResponse, RemoveRoleRequest, RemoveRoleResponse, RemoveUserRequest, RemoveUserResponse,
-    RequireLoginRequest, RequireLoginResponse, RoleInfo, SetRoleRequest, SetRoleResponse, SetUserRequest,
-    SetUserResponse, UserInfo, WhoAmIRequest, WhoAmIResponse,
+    AddUserRequest, AddUserResponse, AllowHostsRequest, AllowHostsResponse, ChangePasswordRequest,
+    ChangePasswordResponse, CreateCertificateRequest, CreateCertificateResponse, CreateKeyRequest, CreateKeyResponse,
+    ExportAccessRequest, ExportAccessResponse, GetAuthoritiesRequest, GetAuthoritiesResponse, ImportAccessRequest,
+    ImportAccessResponse, KeyInfo, ListKeysRequest, ListKeysResponse, ListRolesRequest, ListRolesResponse,
+    ListUsersRequest, ListUsersResponse, RemoveKeyRequest, RemoveKeyResponse, RemoveRoleRequest, RemoveRoleResponse,
+    RemoveUserRequest, RemoveUserResponse, RequireLoginRequest, RequireLoginResponse, RoleInfo, SetRoleRequest,
+    SetRoleResponse, SetUserRequest, SetUserResponse, UserInfo, WhoAmIRequest, WhoAmIResponse,
 };
 use phoenixmldb_state::access::{changed, left_out};
-use phoenixmldb_state::{AccessChange, AccessRefusal};
+use phoenixmldb_state::{AccessChange, AccessRefusal, HostChange};
 use phoenixmldb_types::access::{Access, Hidden, Key};
 use phoenixmldb_types::clock::Clock;
-use phoenixmldb_types::{Code, NodeName};
+use phoenixmldb_types::generation::COMPLETE_UPGRADE;
+use phoenixmldb_types::{Code, Feature, Network, NodeName};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -261,20 +262,52 @@ impl AccessService for AccessRpc {
         Ok(Response::new(RequireLoginResponse { missing_nodes }))
     }
 
+    async fn allow_hosts(&self, request: Request<AllowHostsRequest>) -> Result<Response<AllowHostsResponse>, Status> {
+        let AllowHostsRequest { networks, remove } = request.get_ref();
+        let invalid = |why| PublicError::new(Code::InvalidArgument, why).help("phoenixmldb-cluster allow --help");
+        let parsed: Result<BTreeSet<Network>, String> = networks.iter().map(|text| text.parse()).collect();
+        let parsed = parsed.map_err(invalid)?;
+        if parsed.is_empty() {
+            return Err(invalid("at least one address or network is required".to_owned()).into());
+        }
+        // A control leader of the previous release could not even decode the change.
+        if self.view.known_map()?.generation < Feature::SecureDefaults.generation() {
+            return Err(PublicError::new(Code::Refused, Feature::SecureDefaults.refusal())
+                .help(COMPLETE_UPGRADE)
+                .into());
+        }
+        if let Some(call) = request.extensions().get::<Call>() {
+            parsed.iter().for_each(|network| call.note(&network.to_string()));
+        }
+        let change = if *remove { HostChange::Disallow(parsed) } else { HostChange::Allow(parsed) };
+        let missing_nodes = self.change(&request, AccessChange::Hosts(change)).await?;
+        Ok(Response::new(AllowHostsResponse { missing_nodes }))
+    }
+
     async fn export_access(
         &self,
         request: Request<ExportAccessRequest>,
     ) -> Result<Response<ExportAccessResponse>, Status> {
-        check_encrypted(&request)?;
-        Ok(Response::new(ExportAccessResponse { access: exported_access::write(&*self.access()?)?.into() }))
+        let map = self.view.known_map()?;
+        let visible = exported_access::visible_to(&backups::admitted(&request)?.caller, &map.access);
+        if exported_access::has_hashes(&visible) {
+            check_encrypted(&request)?;
+        }
+        Ok(Response::new(ExportAccessResponse {
+            access: exported_access::write(&visible)?.into(),
+            settings: exported_access::settings(&map.settings),
+            tls_required: map.security.level == phoenixmldb_types::SecurityLevel::Clients,
+        }))
     }
 
     async fn import_access(
         &self,
         request: Request<ImportAccessRequest>,
     ) -> Result<Response<ImportAccessResponse>, Status> {
-        check_encrypted(&request)?;
         let (backup, before) = (exported_access::read(&request.get_ref().access)?, self.access()?);
+        if exported_access::has_hashes(&backup) {
+            check_encrypted(&request)?;
+        }
         let left_out: Vec<String> = left_out(&before, &backup).into_iter().cloned().collect();
         let users = u32::try_from(backup.users.len() - left_out.len()).unwrap_or(u32::MAX);
         let change = AccessChange::Import { access: Access { transaction_key: Hidden(random::<32>()), ..backup } };
@@ -284,7 +317,13 @@ impl AccessService for AccessRpc {
                 .map_err(|refusal| phoenixmldb_controller::controller::refused(&refusal))?,
             false => self.change(&request, change).await?,
         };
-        Ok(Response::new(ImportAccessResponse { missing_nodes, users, left_out }))
+        // The containers appear in a later map than their protection, so no node serves them without it.
+        let finish = request.get_ref().finish.clone().filter(|_| !request.get_ref().dry_run);
+        let finished = finish.is_some();
+        if let Some(finish) = finish {
+            self.view.client.mark_restore(&finish.mark.unwrap_or_default(), Some(finish.restored_timestamp)).await?;
+        }
+        Ok(Response::new(ImportAccessResponse { missing_nodes, users, left_out, finished }))
     }
 
     async fn get_authorities(

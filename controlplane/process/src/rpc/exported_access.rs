@@ -1,14 +1,49 @@
-//! Users, roles and keys as a backup has them: JSON, in the form that they have in the cluster map.
+//! Users, roles, keys and settings as a backup has them. The first three are JSON, in the form that they have in the cluster map.
 
 use crate::gate::passwords::is_hash;
 use crate::limits::EXPORTED_ACCESS_BYTES_MAX;
-use phoenixmldb_access::names;
+use phoenixmldb_access::{Caller, Permission, Permissions, names, roles};
 use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::admin::ClusterSetting;
+use phoenixmldb_state::settings::shown;
 use phoenixmldb_types::Code;
+use phoenixmldb_types::Settings;
 use phoenixmldb_types::access::{Access, Hidden};
 
 /// Longest id of a key, in bytes: ours have 12.
 const KEY_ID_BYTES_MAX: usize = 64;
+
+/// What a caller may know. Whoever backs up all containers reads of users, roles and keys in the events anyway, and the hash of a key
+/// cannot be reversed. That of a password can be guessed.
+pub(super) fn visible_to(caller: &Caller, access: &Access) -> Access {
+    let mut visible = access.clone();
+    if caller.rights.has(Permissions::of(&[Permission::Admin])) {
+        return visible;
+    }
+    visible.users.values_mut().for_each(|user| user.password = None);
+    if caller.user.is_none() || !caller.rights.has(Permissions::of(&[Permission::Get])) {
+        visible.users.clear();
+        visible.keys.clear();
+        visible.roles.retain(|name, _| name == roles::ANONYMOUS);
+    }
+    visible
+}
+
+pub(super) fn has_hashes(access: &Access) -> bool {
+    !access.keys.is_empty() || access.users.values().any(|user| user.password.is_some())
+}
+
+/// All settings, each with its default if it differs from that.
+pub(super) fn settings(settings: &Settings) -> Vec<ClusterSetting> {
+    let all = shown(settings).into_iter().zip(shown(&Settings::default()));
+    all.map(|((setting, value), (_, default))| ClusterSetting {
+        key: setting.key.to_owned(),
+        before: if default == value { String::new() } else { default },
+        value,
+        on_restart: false,
+    })
+    .collect()
+}
 
 /// Leaves out the key of transactions, which belongs to this cluster. Error: no cluster could take so much.
 pub(super) fn write(access: &Access) -> Result<Vec<u8>, PublicError> {
@@ -56,6 +91,29 @@ pub(super) fn read(text: &[u8]) -> Result<Access, PublicError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use phoenixmldb_access::{Grant, Rights};
+
+    #[test]
+    fn a_caller_exports_only_what_it_may_know() {
+        let access: Access = serde_json::from_str(
+            r#"{"users":{"anna":{"password":"hash","roles":["admin"]}},"roles":{"anonymous":[],"clerk":["get"]},
+                "keys":{"0a":{"user":"anna","hash":"ff","since_ms":1}},"requires_login":true}"#,
+        )
+        .unwrap();
+        // Passwords, users, keys and roles.
+        for (user, grants, expected) in [
+            (Some("anna"), &["*"][..], [1, 1, 1, 2]),
+            (Some("backup"), &["monitor", "get"], [0, 1, 1, 2]),
+            (Some("clerk"), &["monitor", "get:orders"], [0, 0, 0, 1]),
+            (None, &["monitor", "get"], [0, 0, 0, 1]),
+        ] {
+            let rights = Rights::of(grants.iter().map(|grant| Grant::parse(grant).unwrap()));
+            let seen = visible_to(&Caller { user: user.map(str::to_owned), rights }, &access);
+            let passwords = seen.users.values().filter(|user| user.password.is_some()).count();
+            assert_eq!([passwords, seen.users.len(), seen.keys.len(), seen.roles.len()], expected, "{user:?}");
+            assert!(seen.requires_login && seen.roles.contains_key("anonymous"));
+        }
+    }
 
     #[test]
     fn only_what_a_cluster_has_written_is_read() {

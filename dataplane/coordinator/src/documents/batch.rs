@@ -63,8 +63,18 @@ fn fingerprint(container: &str, documents: &[NewDocument<'_>]) -> u64 {
     fingerprint.finish()
 }
 
+pub(super) fn check_batch_size(count: usize, bytes: usize) -> Result<(), CoordinatorError> {
+    if count > BATCH_DOCUMENTS_MAX {
+        return Err(CoordinatorError::TooManyDocuments { count, max: BATCH_DOCUMENTS_MAX });
+    }
+    if bytes > BATCH_BYTES_MAX {
+        return Err(CoordinatorError::TooLarge { what: "the text of all documents", bytes, max: BATCH_BYTES_MAX });
+    }
+    Ok(())
+}
+
 /// Encodes each document, or says why not. Error: together they are too large, or the node lacks memory.
-fn encode_batch<'a>(
+pub(super) fn encode_batch<'a>(
     container: &MapContainer,
     documents: impl Iterator<Item = (&'a DocumentName, &'a NewDocument<'a>)>,
     options: &ParseOptions,
@@ -106,13 +116,7 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<Vec<PutResult>, CoordinatorError> {
         let deadline = Instant::now() + limit;
-        if documents.len() > BATCH_DOCUMENTS_MAX {
-            return Err(CoordinatorError::TooManyDocuments { count: documents.len(), max: BATCH_DOCUMENTS_MAX });
-        }
-        let bytes = documents.iter().map(|document| document.content.len()).sum();
-        if bytes > BATCH_BYTES_MAX {
-            return Err(CoordinatorError::TooLarge { what: "the text of all documents", bytes, max: BATCH_BYTES_MAX });
-        }
+        check_batch_size(documents.len(), documents.iter().map(|document| document.content.len()).sum())?;
         let stamp = stamped(stamp, || fingerprint(container, documents));
         let name = &ContainerName::parse(container)?;
         let mut results = self.put_by_name(name, documents, stamp, deadline).await?;

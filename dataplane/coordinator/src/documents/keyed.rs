@@ -100,7 +100,7 @@ impl Coordinator {
         let name = write.document.name;
         Ok(match (write.precondition, entry) {
             (Precondition::Any, _) | (Precondition::Absent, None) | (Precondition::Present, Some(_)) => None,
-            (Precondition::Version(Timestamp::ZERO), None) => None,
+            (Precondition::Version(Timestamp::ZERO), None) | (Precondition::Restored(_), _) => None,
             (Precondition::Absent, Some(_)) => Some(Refusal::Exists(name.clone())),
             (Precondition::Present, None) => Some(Refusal::NotFound(name.clone())),
             (Precondition::Version(_), None) => Some(Refusal::Version(name.clone(), Timestamp::ZERO)),

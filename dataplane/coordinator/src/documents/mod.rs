@@ -10,6 +10,7 @@
 //! | `list` | pages of documents in name order |
 //! | `shard_pages` | what each shard contributes to such a page |
 //! | `batch` | puts many documents in one call |
+//! | `restore` | stores the versions of a backup with their original timestamps |
 //! | `upload` | puts a document that comes as a stream |
 //! | `put` | stores a document that has been encoded |
 //! | `keyed` | writes of documents that a shard key places |
@@ -50,6 +51,7 @@ pub(crate) mod read;
 mod read_batch;
 pub(crate) mod read_point;
 pub(crate) mod request;
+mod restore;
 mod retention;
 mod retention_losses;
 pub(crate) mod shard_key;
@@ -63,6 +65,7 @@ pub(crate) mod write;
 pub use batch::{NewDocument, PutResult};
 pub use read_batch::{BatchEntry, GetManyRequest};
 pub use request::{DeleteRequest, DocumentInfo, GetRequest, PutRequest, ReadAnswer};
+pub use restore::{RestoredKind, RestoredVersion};
 pub use upload::Pieces;
 
 use crate::coordinator::Coordinator;

@@ -113,6 +113,11 @@ impl Coordinator {
         request: &PutRequest<'_>,
         deadline: Instant,
     ) -> Result<DocumentInfo, CoordinatorError> {
+        if let Some(dates) = self.restored_dates() {
+            let version = vec![(document.name.clone(), Change::Put(encoded), dates)];
+            let result = self.write_restored(document.container, version, deadline).await?.pop();
+            return result.expect("every version has a result");
+        }
         let precondition = match (request.if_version, request.overwrite) {
             (Some(version), _) => Precondition::Version(Timestamp(version)),
             (None, true) => based_on.map_or(Precondition::Any, Precondition::Version),

@@ -1,4 +1,4 @@
-//! Lists the retained versions of a document.
+//! Lists the retained versions of a document, or of all documents for a backup.
 
 use crate::coordinator::Coordinator;
 use crate::documents::list::page_size;
@@ -6,9 +6,9 @@ use crate::limits::FAN_OUT_MAX;
 use crate::shards::retry::RequestKind;
 use crate::shards::splits::follow_splits;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::transport::{ShardVersions, ShardVersionsRequest, Version};
+use phoenixmldb_protocol::transport::{ReadConsistency, ShardVersions, ShardVersionsRequest, Version, VersionScope};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ContainerName, MapContainer, Timestamp, boxed};
+use phoenixmldb_types::{ContainerName, DocumentName, Feature, HashRange, MapContainer, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -26,6 +26,44 @@ pub struct VersionsPage {
     /// Newest first, including deletions.
     pub versions: Vec<Version>,
     pub more: bool,
+}
+
+/// Versions that all shards together list for one page of a history, in versions: a few megabytes with the longest names.
+const HISTORY_PAGE_VERSIONS: usize = 4_096;
+
+/// Fewest versions that a shard lists for such a page, in versions, so that its share is worth the call.
+const HISTORY_SHARD_VERSIONS_MIN: usize = 16;
+
+#[derive(Clone, Debug)]
+pub struct HistoryRequest<'a> {
+    pub container: &'a str,
+    pub at: Timestamp,
+    pub consistency: ReadConsistency,
+    pub after: Option<(DocumentName, Timestamp)>,
+    /// Only documents whose names have these hashes. Shard keys do not count, because they can change within a history.
+    pub range: HashRange,
+}
+
+#[derive(Debug)]
+pub struct HistoryPage {
+    /// By name, and then oldest first.
+    pub versions: Vec<Version>,
+    /// What the next page follows; `None` at the end.
+    pub next: Option<(DocumentName, Timestamp)>,
+    /// The oldest timestamp at which the container can be read.
+    pub floor: Timestamp,
+}
+
+/// Merges the lists of shards, as far as none that was cut off at `count` lacks a version.
+fn history_page(shards: Vec<ShardVersions>, count: usize) -> HistoryPage {
+    let position = |version: &Version| (version.name().clone(), version.at());
+    let floor = shards.iter().map(|shard| shard.floor).max().unwrap_or_default();
+    let cut_off = shards.iter().filter(|shard| shard.versions.len() >= count);
+    let next = cut_off.filter_map(|shard| shard.versions.last().map(position)).min();
+    let mut versions = merge(shards.into_iter().flat_map(|shard| shard.versions).collect());
+    versions.retain(|version| next.as_ref().is_none_or(|(name, at)| (version.name(), version.at()) <= (name, *at)));
+    versions.sort_by(|a, b| a.name().cmp(b.name()));
+    HistoryPage { versions, next, floor }
 }
 
 /// Brings the versions of several shards into commit order. A new shard key leaves a put on one shard and a tombstone on
@@ -51,6 +89,41 @@ fn page_of(shards: Vec<ShardVersions>, at: Timestamp, count: usize) -> VersionsP
 }
 
 impl Coordinator {
+    /// One page of the retained versions of all documents of a container.
+    #[boxed]
+    pub async fn list_history<'a>(
+        &'a self,
+        request: HistoryRequest<'a>,
+        limit: Duration,
+    ) -> Result<HistoryPage, CoordinatorError> {
+        self.require(Feature::WholeBackups)?;
+        let deadline = Instant::now() + limit;
+        let HistoryRequest { container, at, consistency, after, range } = request;
+        self.check_given_timestamp(at.0, consistency, limit).await?;
+        let container = self.find_container(&ContainerName::parse(container)?).await?;
+        let read = self.container_point(container.id, consistency, Some(at.0), deadline).await?.read;
+        let shards =
+            self.router().shards_within(container.id, if container.is_keyed() { HashRange::ALL } else { range })?;
+        let count = (HISTORY_PAGE_VERSIONS / shards.len().max(1)).max(HISTORY_SHARD_VERSIONS_MIN);
+        let wanted = &ShardVersionsRequest {
+            container: container.id,
+            scope: VersionScope::All { after },
+            at,
+            is_stale: read.is_stale(),
+            count: count as u32,
+        };
+        let transport = self.transport();
+        let ask = |shard| {
+            self.ask_reader(shard, deadline, read, move |node, left| async move {
+                transport.versions(&node, shard, wanted, left).await
+            })
+        };
+        let listed = self.ask_shards(shards, FAN_OUT_MAX, ask).await?;
+        let mut page = history_page(listed.into_iter().map(|(_, listed)| listed).collect(), count);
+        page.versions.retain(|version| range.contains(container.partitioner().hash(version.name().as_str())));
+        Ok(page)
+    }
+
     /// A strong read, so that a client can make a write conditional on the first version.
     #[boxed]
     pub async fn list_versions<'a>(
@@ -64,7 +137,9 @@ impl Coordinator {
         let list = |container: MapContainer| async move {
             let name = self.meant_name(&container, request.name, deadline).await?;
             let at = self.now(limit).await?.min(request.before.unwrap_or(Timestamp::MAX).prev());
-            let wanted = &ShardVersionsRequest { container: container.id, name, at, count: count + 1 };
+            let scope = VersionScope::Document(name.clone());
+            let wanted =
+                &ShardVersionsRequest { container: container.id, scope, at, is_stale: false, count: count + 1 };
             let ask = |shard| {
                 self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
                     transport.versions(&node, shard, wanted, left).await
@@ -78,12 +153,35 @@ impl Coordinator {
                     .into_iter()
                     .map(|(_, found)| found)
                     .collect(),
-                false => vec![
-                    follow_splits(|| async { ask(self.router().locate(&container, &wanted.name)?.id).await }).await?,
-                ],
+                false => {
+                    vec![follow_splits(|| async { ask(self.router().locate(&container, &name)?.id).await }).await?]
+                }
             };
             Ok(page_of(shards, at, count as usize))
         };
         self.with_container(&ContainerName::parse(request.container)?, list).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_of_history_ends_where_a_shard_was_cut_off() {
+        let name = |text| DocumentName::parse(text).unwrap();
+        let shard = |floor, versions: &[(&'static str, u64)]| ShardVersions {
+            floor: Timestamp(floor),
+            versions: versions
+                .iter()
+                .map(|(text, at)| Version::Delete { name: name(text), at: Timestamp(*at), is_expiry: false })
+                .collect(),
+        };
+        let shards = vec![shard(1, &[("a", 9), ("b", 3), ("b", 5)]), shard(2, &[("b", 4), ("b", 6)])];
+        let page = history_page(shards.clone(), 3);
+        let listed = Vec::from_iter(page.versions.iter().map(|version| (version.name().as_str(), version.at().0)));
+        assert_eq!(listed, [("a", 9), ("b", 3), ("b", 4), ("b", 5)]);
+        assert_eq!((page.next, page.floor), (Some((name("b"), Timestamp(5))), Timestamp(2)));
+        assert_eq!(history_page(shards, 4).next, None);
     }
 }

@@ -204,6 +204,7 @@ impl Coordinator {
                 if since.ms() < container.created_ms {
                     self.check_name_at(&container, since)?;
                 }
+                crate::restores::check_feed(&container, since)?;
                 self.check_given_timestamp(since.0, ReadConsistency::Strong, limit).await.map(|_| since)?
             }
         };

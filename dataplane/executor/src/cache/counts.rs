@@ -90,7 +90,8 @@ impl Counts {
             None => None,
         };
         let counted = corrected.map_or_else(|| mvcc::tally(view, place.0, place.1, at), Ok)?;
-        if is_settled {
+        // A restore adds versions below this timestamp to a container that is empty.
+        if is_settled && counted != Tally::default() {
             self.0.put(place, &(), CacheEntry { state: guard.state(place.1), at, value: Arc::new(counted) });
         }
         Ok(counted)

@@ -6,15 +6,17 @@ use crate::limits::{CLOCK_WAIT_MS, FEED_BATCH_MS, RESOLVED_INTERVAL_MS};
 use crate::transactions::locks::LockScope;
 use phoenixmldb_executor::{FeedReader, check_view, version_of};
 use phoenixmldb_protocol::transport::{
-    Read, ShardChanges, ShardChangesRequest, ShardVersions, ShardVersionsRequest, TransportError,
+    Read, ShardChanges, ShardChangesRequest, ShardVersions, ShardVersionsRequest, TransportError, Version, VersionScope,
 };
-use phoenixmldb_raft::{GroupError, RaftGroup};
+use phoenixmldb_raft::{GroupError, RaftGroup, blocking};
 use phoenixmldb_shard::{meta, retention};
 use phoenixmldb_store::keyspace::{self, MetaTag};
+use phoenixmldb_store::kv::Scan;
 use phoenixmldb_store::mvcc::{self, Record};
-use phoenixmldb_store::{Cf, KvError};
+use phoenixmldb_store::{Cf, KvError, Snapshot};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ShardId, Timestamp};
+use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
+use std::ops::Range;
 use std::time::Duration;
 
 impl Replicas {
@@ -64,25 +66,77 @@ impl Replicas {
         shard: ShardId,
         request: &ShardVersionsRequest,
     ) -> Result<ShardVersions, TransportError> {
-        let &ShardVersionsRequest { container, ref name, at, count } = request;
-        let guard = self.prepare_read(shard, Read::At(at), LockScope::Document(container, name)).await?.guard;
+        let &ShardVersionsRequest { container, ref scope, at, is_stale, count } = request;
+        let locks = match scope {
+            VersionScope::Document(name) => LockScope::Document(container, name),
+            VersionScope::All { .. } => LockScope::Names(container, ""),
+        };
+        let read = if is_stale { Read::StaleAt(at) } else { Read::At(at) };
+        let guard = self.prepare_read(shard, read, locks).await?.guard;
         let view = self.kv.snapshot();
         check_view(&*view, &guard, (shard, container), Timestamp::MAX)?;
-        let read = || -> Result<ShardVersions, KvError> {
-            let floor = retention::floor(&*view, shard, container)?;
-            let document = keyspace::document(shard, container, name);
-            let oldest = mvcc::record_at(&*view, &document, floor)?.map_or(floor, |record| record.commit_ts());
-            let mut versions = Vec::new();
-            for pair in view.scan(Cf::Write, keyspace::versions(&document, at)).take(count as usize) {
-                let (key, value) = pair?;
-                let commit_ts = keyspace::split_version(&key)?.1;
-                if commit_ts < oldest {
-                    break;
-                }
-                versions.push(version_of(name.clone(), &Record::decode(&value, commit_ts)?));
-            }
-            Ok(ShardVersions { versions, floor })
+        let floor = retention::floor(&*view, shard, container).map_err(|error| failed(&error))?;
+        let retained = Retained { view: &*view, shard, container, floor, at, count: count as usize };
+        let versions = match scope {
+            VersionScope::Document(name) => retained.newest_first(name),
+            VersionScope::All { after } => blocking(|| retained.all_after(after.as_ref())),
         };
-        read().map_err(|error| failed(&error))
+        Ok(ShardVersions { versions: versions.map_err(|error| failed(&error))?, floor })
+    }
+}
+
+/// Lists up to `count` of the versions that readers from `floor` to `at` see.
+struct Retained<'a> {
+    view: &'a dyn Snapshot,
+    shard: ShardId,
+    container: ContainerId,
+    floor: Timestamp,
+    at: Timestamp,
+    count: usize,
+}
+
+impl Retained<'_> {
+    /// The keys of those versions of a document that are above `after`.
+    fn keys(&self, name: &DocumentName, after: Timestamp) -> Result<Range<Vec<u8>>, KvError> {
+        let document = keyspace::document(self.shard, self.container, name);
+        let oldest = mvcc::record_at(self.view, &document, self.floor)?.map_or(self.floor, |record| record.commit_ts());
+        let excluded = after.max(oldest.prev()).min(self.at);
+        Ok(keyspace::version(&document, self.at)..keyspace::version(&document, excluded))
+    }
+
+    fn decode(name: &DocumentName, pairs: Scan<'_>, count: usize) -> Result<Vec<Version>, KvError> {
+        let mut versions = Vec::new();
+        for pair in pairs.take(count) {
+            let (key, value) = pair?;
+            versions.push(version_of(name.clone(), &Record::decode(&value, keyspace::split_version(&key)?.1)?));
+        }
+        Ok(versions)
+    }
+
+    fn newest_first(&self, name: &DocumentName) -> Result<Vec<Version>, KvError> {
+        let keys = self.keys(name, Timestamp::ZERO)?;
+        if keys.is_empty() { Ok(Vec::new()) } else { Self::decode(name, self.view.scan(Cf::Write, keys), self.count) }
+    }
+
+    fn all_after(&self, after: Option<&(DocumentName, Timestamp)>) -> Result<Vec<Version>, KvError> {
+        let mut versions = Vec::new();
+        let mut last = after.cloned();
+        loop {
+            if let Some((name, after)) = &last {
+                let keys = self.keys(name, *after)?;
+                if !keys.is_empty() {
+                    let oldest_first = self.view.scan_backwards(Cf::Write, keys);
+                    versions.extend(Self::decode(name, oldest_first, self.count - versions.len())?);
+                }
+            }
+            let rest =
+                keyspace::name_range(self.shard, self.container, "", last.as_ref().map(|(name, _)| name.as_str()));
+            match self.view.scan(Cf::Write, rest).next().transpose()? {
+                Some((key, _)) if versions.len() < self.count => {
+                    last = Some((keyspace::parse_version(&key)?.1, Timestamp::ZERO));
+                }
+                Some(_) | None => return Ok(versions),
+            }
+        }
     }
 }

@@ -175,6 +175,7 @@ impl Replicas {
             ShardCommand::SetContainers(_)
             | ShardCommand::Erasure(ErasureCommand::Request { .. })
             | ShardCommand::SetRetention(_)
+            | ShardCommand::OpenHistory { .. }
             | ShardCommand::FenceSchemas { .. }
             | ShardCommand::Columns(ColumnCommand::Build(_)) => {
                 self.while_leading(leading, self.propose(&group, token, &command)).await

@@ -27,7 +27,7 @@ pub(crate) struct ChangeRpc {
     pub(crate) counters: Arc<NodeCounters>,
 }
 
-fn version_to_wire(version: &Version) -> DocumentVersion {
+pub(super) fn version_to_wire(version: &Version) -> DocumentVersion {
     let put = version.as_put();
     DocumentVersion {
         kind: if put.is_some() { ChangeKind::Put } else { ChangeKind::Delete }.into(),

@@ -29,7 +29,9 @@ use phoenixmldb_proto::v1::{
 };
 use phoenixmldb_proto::{InlineUpTo, PublicError};
 use phoenixmldb_protocol::transport::Served;
+use phoenixmldb_shard::Dates;
 use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_types::Timestamp;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, PIECE_BYTES};
 use std::sync::Arc;
@@ -58,6 +60,36 @@ fn put_from_wire(request: &PutDocumentRequest) -> Result<PutRequest<'_>, Status>
         stamp: session_stamp(request.write_id.clone())?,
         metadata: request.metadata.clone().map(metadata_from_wire).transpose()?,
     })
+}
+
+/// A backup has the creation only in milliseconds. Within that of the version, the version is the first one.
+pub(super) fn dates_from_wire(v1::OriginalVersion { version, created_ms }: v1::OriginalVersion) -> Dates {
+    let version = Timestamp(version);
+    let is_first = created_ms == 0 || created_ms >= version.ms();
+    Dates { version, created: if is_first { version } else { Timestamp::from_ms(created_ms) } }
+}
+
+fn for_put(coordinator: &Coordinator, request: &PutDocumentRequest) -> Coordinator {
+    coordinator.verbatim_if(request.verbatim).with_restored_dates(request.original.map(dates_from_wire))
+}
+
+pub(super) fn new_document_from_wire(document: &v1::NewDocument) -> Result<NewDocument<'_>, Status> {
+    let v1::NewDocument { name, content, metadata, media_type } = document;
+    let metadata = metadata.clone().map(metadata_from_wire).transpose()?;
+    Ok(NewDocument { name, content, media_type: media_type_from_wire(media_type)?, metadata })
+}
+
+pub(super) fn results_to_wire(results: Vec<PutResult>) -> Response<PutDocumentsResponse> {
+    let result = |result: PutResult| match result {
+        Ok(info) => v1::PutResult { document: Some(document_to_wire(info)), ..v1::PutResult::default() },
+        Err(error) => {
+            let public = public_error(&error);
+            let violations = public.violations();
+            let PublicError { code, message, help, .. } = public;
+            v1::PutResult { document: None, code: code.name().to_owned(), message, help, violations }
+        }
+    };
+    Response::new(PutDocumentsResponse { results: results.into_iter().map(result).collect() })
 }
 
 fn put_response(info: DocumentInfo) -> Response<PutDocumentResponse> {
@@ -94,16 +126,13 @@ impl DocumentRpc {
             let text = request.content.clone();
             let piece = move |from: usize| Ok(text[from..bytes.min(from + PIECE_BYTES)].to_vec());
             let pieces = futures::stream::iter((0..bytes).step_by(PIECE_BYTES).map(piece)).boxed();
-            let uploader = coordinator.verbatim_if(request.verbatim);
+            let uploader = for_put(&coordinator, &request);
             let info = uploader.put_document_stream(put_from_wire(&request)?, pieces, limit).await.map_err(status)?;
             return Ok(put_response(info));
         }
         let _reservation = self.counters.reserve_put(bytes)?;
-        let info = coordinator
-            .verbatim_if(request.verbatim)
-            .put_document(put_from_wire(&request)?, limit)
-            .await
-            .map_err(status)?;
+        let info =
+            for_put(&coordinator, &request).put_document(put_from_wire(&request)?, limit).await.map_err(status)?;
         Ok(put_response(info))
     }
 
@@ -126,10 +155,9 @@ impl DocumentRpc {
         };
         let _reservation = self.counters.reserve_put_memory(UPLOAD_MEMORY_BYTES)?;
         let pieces = text_of(first, messages, self.uploads.clone().try_acquire_owned().map_err(busy)?);
-        let info =
-            Box::pin(coordinator.verbatim_if(put.verbatim).put_document_stream(put_from_wire(&put)?, pieces, limit))
-                .await
-                .map_err(status)?;
+        let info = Box::pin(for_put(&coordinator, &put).put_document_stream(put_from_wire(&put)?, pieces, limit))
+            .await
+            .map_err(status)?;
         Ok(put_response(info))
     }
 
@@ -145,24 +173,11 @@ impl DocumentRpc {
         let request = request.into_inner();
         let _reservation =
             self.counters.reserve_put(request.documents.iter().map(|document| document.content.len()).sum())?;
-        let mut documents = Vec::with_capacity(request.documents.len());
-        for v1::NewDocument { name, content, metadata, media_type } in &request.documents {
-            let metadata = metadata.clone().map(metadata_from_wire).transpose()?;
-            documents.push(NewDocument { name, content, media_type: media_type_from_wire(media_type)?, metadata });
-        }
+        let documents = request.documents.iter().map(new_document_from_wire).collect::<Result<Vec<_>, _>>()?;
         let stamp = session_stamp(request.write_id.clone())?;
         let results =
             coordinator.verbatim_if(is_restore).put_documents(&request.container, &documents, stamp, limit).await;
-        let result = |result: PutResult| match result {
-            Ok(info) => v1::PutResult { document: Some(document_to_wire(info)), ..v1::PutResult::default() },
-            Err(error) => {
-                let public = public_error(&error);
-                let violations = public.violations();
-                let PublicError { code, message, help, .. } = public;
-                v1::PutResult { document: None, code: code.name().to_owned(), message, help, violations }
-            }
-        };
-        Ok(Response::new(PutDocumentsResponse { results: results.map_err(status)?.into_iter().map(result).collect() }))
+        results.map(results_to_wire).map_err(status)
     }
 
     async fn get(&self, request: Request<GetDocumentRequest>) -> Result<Response<GetDocumentResponse>, Status> {

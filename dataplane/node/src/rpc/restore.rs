@@ -1,22 +1,28 @@
-//! `RestoreService` on the client port: stages a backup for the new replicas of this node.
+//! `RestoreService` on the client port: lists and restores versions, and stages a backup for the new replicas of this node.
 
-use super::wire::{for_caller, media_type_from_wire};
+use super::changes::version_to_wire;
+use super::documents::{dates_from_wire, new_document_from_wire, results_to_wire};
+use super::wire::{consistency_from_wire, for_caller, invalid, media_type_from_wire, note_document};
 use crate::error::status;
 use crate::limits::{DIRECTORY_REPAIR_PAGE_MS_MAX, UPLOAD_SILENCE_MS_MAX};
+use crate::metrics::counters::{Method, NodeCounters};
 use crate::replicas::Replicas;
 use crate::scrub::restore::ReplicaRestorer;
-use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
+use phoenixmldb_coordinator::documents::{RestoredKind, RestoredVersion};
+use phoenixmldb_coordinator::{Coordinator, CoordinatorError, HistoryRequest};
 use phoenixmldb_proto::v1::restore_service_server::RestoreService;
 use phoenixmldb_proto::v1::{
-    CheckDirectoryRequest, CheckDirectoryResponse, DigestContainerRequest, DigestContainerResponse, EndRestoreRequest,
-    EndRestoreResponse, GetAgeCutoffRequest, GetAgeCutoffResponse, PinSnapshotRequest, PinSnapshotResponse,
-    RepairDirectoryRequest, RepairDirectoryResponse, RestoreReplicaRequest, RestoreReplicaResponse, StageBackupRequest,
-    StageBackupResponse, StagedPiece,
+    self, ChangeKind, CheckDirectoryRequest, CheckDirectoryResponse, DigestContainerRequest, DigestContainerResponse,
+    EndRestoreRequest, EndRestoreResponse, GetAgeCutoffRequest, GetAgeCutoffResponse, HistoryPosition,
+    ListHistoryRequest, ListHistoryResponse, PinSnapshotRequest, PinSnapshotResponse, PrepareRestoreRequest,
+    PrepareRestoreResponse, PutDocumentsResponse, RepairDirectoryRequest, RepairDirectoryResponse,
+    RestoreReplicaRequest, RestoreReplicaResponse, RestoreVersionsRequest, StageBackupRequest, StageBackupResponse,
+    StagedPiece,
 };
 use phoenixmldb_proto::{PublicError, deadline};
 use phoenixmldb_raft::blocking;
 use phoenixmldb_store::KvError;
-use phoenixmldb_types::{Code, ShardId, Timestamp};
+use phoenixmldb_types::{Code, DocumentName, HashRange, ShardId, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,12 +33,48 @@ pub struct RestoreRpc {
     coordinator: Coordinator,
     replicas: Arc<Replicas>,
     restorer: Arc<ReplicaRestorer>,
+    counters: Arc<NodeCounters>,
+}
+
+fn version_from_wire(version: &v1::RestoredVersion) -> Result<RestoredVersion<'_>, Status> {
+    let (Some(document), Some(original)) = (&version.document, version.original) else {
+        return Err(invalid("versions", "each needs a document and its original version"));
+    };
+    let kind = match version.kind() {
+        ChangeKind::Delete if version.expired => RestoredKind::Expire,
+        ChangeKind::Delete => RestoredKind::Delete,
+        ChangeKind::Put | ChangeKind::Unspecified => RestoredKind::Put,
+    };
+    Ok(RestoredVersion { document: new_document_from_wire(document)?, kind, dates: dates_from_wire(original) })
 }
 
 impl RestoreRpc {
     #[must_use]
-    pub(crate) fn new(coordinator: Coordinator, replicas: Arc<Replicas>, restorer: Arc<ReplicaRestorer>) -> Self {
-        Self { coordinator, replicas, restorer }
+    pub(crate) fn new(
+        coordinator: Coordinator,
+        replicas: Arc<Replicas>,
+        restorer: Arc<ReplicaRestorer>,
+        counters: Arc<NodeCounters>,
+    ) -> Self {
+        Self { coordinator, replicas, restorer, counters }
+    }
+
+    async fn restore(
+        &self,
+        request: Request<RestoreVersionsRequest>,
+    ) -> Result<Response<PutDocumentsResponse>, Status> {
+        let RestoreVersionsRequest { container, versions } = request.get_ref();
+        let versions = versions.iter().map(version_from_wire).collect::<Result<Vec<_>, _>>()?;
+        for at in 0..versions.len() {
+            note_document(&request, |asked| {
+                (&asked.container, asked.versions[at].document.as_ref().map_or("", |document| &document.name))
+            });
+        }
+        let _reservation =
+            self.counters.reserve_put(versions.iter().map(|version| version.document.content.len()).sum())?;
+        let coordinator = for_caller(&self.coordinator, &request)?;
+        let results = coordinator.restore_versions(container, &versions, deadline::limit(&request)).await;
+        results.map(results_to_wire).map_err(status)
     }
 }
 
@@ -97,6 +139,48 @@ fn stage(replicas: &Replicas, mut pieces: Pieces) -> Result<u64, Status> {
 
 #[phoenixmldb_types::boxed]
 impl RestoreService for RestoreRpc {
+    async fn list_history(
+        &self,
+        request: Request<ListHistoryRequest>,
+    ) -> Result<Response<ListHistoryResponse>, Status> {
+        let ListHistoryRequest { container, at_timestamp, after, consistency } = request.get_ref();
+        let position =
+            |after: &HistoryPosition| DocumentName::parse(&after.name).map(|name| (name, Timestamp(after.version)));
+        let wanted = HistoryRequest {
+            container,
+            at: Timestamp(*at_timestamp),
+            consistency: consistency_from_wire(*consistency),
+            after: after.as_ref().map(position).transpose().map_err(|error| invalid("after", error))?,
+            // Set only by the task that writes a volume of a backup.
+            range: request.extensions().get::<HashRange>().copied().unwrap_or(HashRange::ALL),
+        };
+        let coordinator = for_caller(&self.coordinator, &request)?;
+        let page = coordinator.list_history(wanted, deadline::limit(&request)).await.map_err(status)?;
+        Ok(Response::new(ListHistoryResponse {
+            versions: page.versions.iter().map(version_to_wire).collect(),
+            next: page.next.map(|(name, version)| HistoryPosition { name: name.to_string(), version: version.0 }),
+            oldest_timestamp: page.floor.0,
+        }))
+    }
+
+    async fn prepare_restore(
+        &self,
+        request: Request<PrepareRestoreRequest>,
+    ) -> Result<Response<PrepareRestoreResponse>, Status> {
+        let coordinator = for_caller(&self.coordinator, &request)?;
+        let PrepareRestoreRequest { container, oldest_timestamp } = request.get_ref();
+        let floor = oldest_timestamp.map(Timestamp);
+        coordinator.prepare_restore(container, floor, deadline::limit(&request)).await.map_err(status)?;
+        Ok(Response::new(PrepareRestoreResponse {}))
+    }
+
+    async fn restore_versions(
+        &self,
+        request: Request<RestoreVersionsRequest>,
+    ) -> Result<Response<PutDocumentsResponse>, Status> {
+        self.counters.observe(Method::Put, self.restore(request)).await
+    }
+
     async fn stage_backup(
         &self,
         request: Request<Streaming<StageBackupRequest>>,

@@ -94,10 +94,17 @@ impl ShardCalls {
     }
 
     pub(super) async fn versions(&self, request: ShardVersionsRequest) -> Answer<ShardVersionsResponse> {
-        let ShardVersionsRequest { shard, container, name: text, read_timestamp, limit, .. } = request;
+        let ShardVersionsRequest { shard, container, name: text, read_timestamp, limit, all_after, stale, .. } =
+            request;
+        let scope = match all_after {
+            None => transport::VersionScope::Document(name(&text)?),
+            Some(_) if text.is_empty() => transport::VersionScope::All { after: None },
+            Some(version) => transport::VersionScope::All { after: Some((name(&text)?, Timestamp(version))) },
+        };
         let request = transport::ShardVersionsRequest {
             container: ContainerId(container),
-            name: name(&text)?,
+            scope,
+            is_stale: stale,
             at: Timestamp(read_timestamp),
             count: limit,
         };

@@ -56,7 +56,7 @@ use phoenixmldb_protocol::query_totals::QueryTotals;
 use phoenixmldb_protocol::transport::{
     BatchRead, BatchReadRequest, BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart,
     FragmentStream, LostContact, PageRequest, Read, ReadRequest, Served, ShardChanges, ShardChangesRequest, ShardPage,
-    ShardTransport, ShardVersions, ShardVersionsRequest, Stored, TransportError, Unfinished,
+    ShardTransport, ShardVersions, ShardVersionsRequest, Stored, TransportError, Unfinished, VersionScope,
 };
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, ShardCommand};
@@ -302,11 +302,18 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return with_limit(limit, self.replicas.versions(shard, request)).await;
         }
+        let (name, all_after) = match &request.scope {
+            VersionScope::Document(name) => (name.to_string(), None),
+            VersionScope::All { after: None } => (String::new(), Some(0)),
+            VersionScope::All { after: Some((name, version)) } => (name.to_string(), Some(version.0)),
+        };
         let request = internal::ShardVersionsRequest {
             context: self.context(limit),
             shard: shard.0,
             container: request.container.0,
-            name: request.name.to_string(),
+            name,
+            all_after,
+            stale: request.is_stale,
             read_timestamp: request.at.0,
             limit: request.count,
         };

@@ -143,7 +143,7 @@ impl Pass {
     pub fn next_page(&mut self, view: &dyn Snapshot, map: &ClusterMap, split: &Split) -> Result<Page, ExportError> {
         let children = split.children.len();
         let page = Page { items: vec![Vec::new(); children], bytes: vec![0; children], text_bytes: 0, keys: 0 };
-        let mut builder = PageBuilder { view, map, split, page, has_map_containers: false };
+        let mut builder = PageBuilder { view, map, split, page, has_map_containers: false, restored: None };
         match self.fill(&mut builder) {
             Err(error) if builder.page.items.iter().all(Vec::is_empty) => Err(error),
             // The next page begins with the same error.
@@ -159,7 +159,9 @@ impl Pass {
                 let (key, value) = pair?;
                 // Keys that are written meanwhile must not get ahead of a version that takes several pages.
                 range.end = [&key[..], &[0]].concat();
-                let is_copied = *cf == Cf::Write && keyspace::split_version(&key)?.1 <= self.copied;
+                let is_copied = *cf == Cf::Write
+                    && keyspace::split_version(&key)?.1 <= self.copied
+                    && !builder.may_be_restored_after(keyspace::parse_container(&key)?, self.copied);
                 if builder.page.is_full() || !is_copied && !builder.add(*cf, &key, Some(&value), &mut self.partial)? {
                     return Ok(());
                 }
@@ -186,9 +188,24 @@ struct PageBuilder<'a> {
     split: &'a Split,
     page: Page,
     has_map_containers: bool,
+    /// The last answer of [`Self::may_be_restored_after`].
+    restored: Option<(ContainerId, bool)>,
 }
 
 impl PageBuilder<'_> {
+    /// A restore writes versions with old timestamps, which therefore do not show whether a version has been copied.
+    fn may_be_restored_after(&mut self, container: ContainerId, at: Timestamp) -> bool {
+        if let Some((_, answer)) = self.restored.filter(|(known, _)| *known == container) {
+            return answer;
+        }
+        let answer = match self.map.stored_containers().find(|known| known.id == container.base()) {
+            Some(known) => self.map.atomic_restore(&known.name).is_some() || known.restored_at > Some(at),
+            None => container.base().0 >= self.map.next_container,
+        };
+        self.restored = Some((container, answer));
+        answer
+    }
+
     /// Adds a key of the parent. Returns false if the page was full before all blocks of a version were in it.
     fn add(
         &mut self,

@@ -9,6 +9,7 @@ pub(crate) enum Exit {
     Failed = 1,
     Damaged = 5,
     Refused = 8,
+    Partial = 9,
     Interrupted = 130,
 }
 

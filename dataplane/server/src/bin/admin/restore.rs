@@ -1,5 +1,5 @@
 //! `restore`: creates a data directory from a backup, by running `phoenixmldb-cluster restore` against a private server
-//! on the loopback address.
+//! on the loopback address. Other users of the machine can reach that address, so the server admits only a random key.
 //!
 //! The server works in a staging directory inside the target, and its files are moved up only when the restore is
 //! complete. A restore that fails therefore never leaves a database that opens with part of its documents.
@@ -48,11 +48,23 @@ pub(crate) struct Restore {
     /// Number of shards of the new database [default: that of phoenixmldb-server]
     #[arg(long, value_name = "COUNT")]
     shards: Option<u32>,
-    /// Also restore users, roles and API keys
+    /// Restore only containers, without the users, protection and settings of the backup; this can expose them
     #[arg(long)]
+    data_only: bool,
+    /// Create this administrator, for a backup that has none who could log in
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    /// File containing the password of --user [default: prompt]
+    #[arg(long, value_name = "FILE", requires = "user")]
+    password_file: Option<PathBuf>,
+    /// Keep the database even if a document, an index, a schema or a setting could not be restored
+    #[arg(long)]
+    allow_partial: bool,
+    /// Fail unless the backup has users
+    #[arg(long, hide = true)]
     with_secrets: bool,
-    /// File containing the passphrase of the secrets, or - for standard input [default: prompt]
-    #[arg(long, value_name = "FILE", requires = "with_secrets")]
+    /// File with the passphrase of a backup that release 0.6.0 or earlier took with --with-secrets, or - for standard input [default: prompt]
+    #[arg(long, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
 }
 
@@ -64,7 +76,7 @@ impl Restore {
         refuse_data(&self.data)?;
         let staging = Staging::create(self.data.join(STAGING))?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::io)?;
-        let summary = runtime.block_on(async {
+        let (summary, is_whole) = runtime.block_on(async {
             let mut signals = Signals::listen().map_err(Failure::io)?;
             tokio::select! {
                 biased;
@@ -81,11 +93,14 @@ impl Restore {
         if !as_json {
             print(format!("Next:\n  phoenixmldb-server --data {}\n", shell::path(&self.data)).as_bytes())?;
         }
-        Ok(())
+        let partial =
+            || Failure::new(Exit::Partial, "the database lacks what is named above", "start the server, and add it");
+        is_whole.then_some(()).ok_or_else(partial)
     }
 
-    /// Restores the backup into the staging directory. Returns the output of `phoenixmldb-cluster restore`.
-    async fn fill(&self, staging: &Staging, as_json: bool) -> Result<Vec<u8>, Failure> {
+    /// Restores the backup into the staging directory. Returns the output of `phoenixmldb-cluster restore`, and whether it has
+    /// restored everything.
+    async fn fill(&self, staging: &Staging, as_json: bool) -> Result<(Vec<u8>, bool), Failure> {
         let mut command = staging.command("phoenixmldb-server")?;
         command.arg("--data").arg(staging.data()).args(["--bind", "127.0.0.1", "--port", "0"]);
         command.args(self.shards.map(|count| format!("--shards={count}")));
@@ -101,22 +116,57 @@ impl Restore {
             return Err(staging.server_failure("did not become healthy"));
         }
 
-        let summary = staging.0.join("summary");
+        // With TLS, the restore can require it of all clients if the source did.
+        let authority = staging.folder.join("ca.crt");
         let mut command = staging.command("phoenixmldb-cluster")?;
-        command.args(["--endpoint", endpoint.as_str(), "restore"]).args(self.restore_flags(as_json));
-        command.stdout(std::fs::File::create(&summary).map_err(Failure::io)?);
+        command.args(["--endpoint", endpoint.as_str(), "secure", "tls", "--ca"]).arg(&authority);
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         if !Running::start(&mut command)?.wait().await?.success() {
+            return Err(staging.server_failure("has no certificate"));
+        }
+        let cluster = || {
+            let mut command = staging.command("phoenixmldb-cluster")?;
+            command.args(["--endpoint", endpoint.as_str(), "--tls-ca"]).arg(&authority);
+            Ok::<_, Failure>(command)
+        };
+
+        if let Some(user) = &self.user {
+            let mut command = cluster()?;
+            command.args(["user", "add", "--role", "admin"]).stdout(Stdio::null());
+            if let Some(file) = &self.password_file {
+                command.arg("--password-file").arg(file);
+            }
+            if !Running::start(command.args(["--", user.as_str()]))?.wait().await?.success() {
+                let why = "the user was not created for the reason above; the data directory was left empty";
+                return Err(Failure::new(Exit::Failed, why, "fix the cause, and run this command again"));
+            }
+        }
+
+        let summary = staging.folder.join("summary");
+        let mut command = cluster()?;
+        command.arg("restore").args(self.restore_flags(as_json));
+        command.stdout(std::fs::File::create(&summary).map_err(Failure::io)?);
+        let status = Running::start(&mut command)?.wait().await?;
+        // A restore that has not reached its end prints no summary.
+        let is_partial =
+            status.code() == Some(Exit::Partial as i32) && fs::metadata(&summary).is_ok_and(|file| file.len() > 0);
+        if !(status.success() || is_partial && self.allow_partial) {
             // Standard output names the documents that were rejected, if any were.
             drop(std::io::stderr().lock().write_all(&fs::read(&summary).unwrap_or_default()));
             let why = "the restore failed for the reason above; the data directory was left empty";
-            return Err(Failure::new(Exit::Failed, why, "fix the cause, and run this command again"));
+            let next = if is_partial {
+                "to do without what is missing, add --allow-partial"
+            } else {
+                "fix the cause, and run this command again"
+            };
+            return Err(Failure::new(Exit::Failed, why, next));
         }
 
         kill_process(Pid::from_child(&server.0), Signal::TERM).map_err(|error| Failure::io(error.into()))?;
         if !server.wait().await?.success() {
             return Err(staging.server_failure("did not shut down cleanly"));
         }
-        fs::read(&summary).map_err(Failure::io)
+        Ok((fs::read(&summary).map_err(Failure::io)?, status.success()))
     }
 
     fn restore_flags(&self, as_json: bool) -> Vec<OsString> {
@@ -132,7 +182,12 @@ impl Restore {
             word.push(file?);
             Some(word)
         });
-        let switches = [self.with_secrets.then_some("--with-secrets"), as_json.then_some("--json")];
+        let switches = [
+            self.with_secrets.then_some("--with-secrets"),
+            self.data_only.then_some("--data-only"),
+            self.allow_partial.then_some("--allow-partial"),
+            as_json.then_some("--json"),
+        ];
         files.chain(switches.into_iter().flatten().map(OsString::from)).collect()
     }
 }
@@ -152,7 +207,11 @@ fn refuse_data(data: &Path) -> Result<(), Failure> {
 }
 
 /// The directory of an unfinished restore. It is deleted on drop.
-struct Staging(PathBuf);
+struct Staging {
+    folder: PathBuf,
+    /// The only credential that the server accepts. It is not stored, so it ends with this process.
+    key: String,
+}
 
 impl Staging {
     fn create(path: PathBuf) -> Result<Self, Failure> {
@@ -162,15 +221,15 @@ impl Staging {
             fs::remove_dir_all(&path).map_err(Failure::io)?;
         }
         fs::create_dir(&path).map_err(Failure::io)?;
-        Ok(Self(path))
+        Ok(Self { folder: path, key: phoenixmldb_process::new_private_key() })
     }
 
     fn data(&self) -> PathBuf {
-        self.0.join("data")
+        self.folder.join("data")
     }
 
     fn log(&self) -> PathBuf {
-        self.0.join("server.log")
+        self.folder.join("server.log")
     }
 
     /// A program that is installed beside this one, isolated from the settings of any real server or cluster.
@@ -186,7 +245,8 @@ impl Staging {
                 command.env_remove(name);
             }
         }
-        command.env("PHOENIXMLDB_CONTEXTS", self.0.join("contexts.toml"));
+        command.env("PHOENIXMLDB_CONTEXTS", self.folder.join("contexts.toml"));
+        command.env("PHOENIXMLDB_PRIVATE_KEY", &self.key).env("PHOENIXMLDB_SECRET", &self.key);
         Ok(command)
     }
 
@@ -227,7 +287,7 @@ impl Staging {
 impl Drop for Staging {
     fn drop(&mut self) {
         // The next restore deletes what remains.
-        drop(fs::remove_dir_all(&self.0));
+        drop(fs::remove_dir_all(&self.folder));
     }
 }
 
