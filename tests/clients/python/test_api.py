@@ -320,7 +320,7 @@ def test_a_late_error_of_a_csv_query_is_not_an_outage(db: Client) -> None:
 def test_an_empty_tuple_is_not_null(db: Client, container: Container) -> None:
     container.put("a.json", {"n": 1})
     merge = f"declare variable $v external; dbxml:json-merge(doc('{container.name}/a.json'), map {{ 'n': $v }})"
-    with pytest.raises(phoenixmldb.QueryError, match="XPTY0004"):
+    with pytest.raises(phoenixmldb.QueryError, match="is an empty result"):
         db.update(merge, {"v": ()})
     db.update(merge, {"v": None})
     assert db.query(f"count(doc('{container.name}/a.json')/map/*)")[0] == 0
