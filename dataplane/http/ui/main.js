@@ -14,7 +14,7 @@ import { fill, h, patch } from "./shared/dom.js";
 import { icon } from "./shared/icons.js";
 import { setCaller } from "./shared/permissions.js";
 import { parseRoute } from "./shared/routes.js";
-import { load, save } from "./shared/storage.js";
+import { forgetUserData, load, save } from "./shared/storage.js";
 import {
   badge,
   button,
@@ -124,16 +124,23 @@ function showHealth() {
   patch(health, h("span", "wide-only", cluster?.clusterId), state);
 }
 
+function signOut() {
+  forgetUserData();
+  // The address can name a document, and hold a filter.
+  history.replaceState(null, "", `#${parseRoute(location.hash).screen}`);
+  location.reload();
+}
+
 /** @param {Caller} caller */
 function admit(caller) {
-  const signOut = button("Sign out", () => location.reload(), { kind: "quiet" });
+  const leave = button("Sign out", signOut, { kind: "quiet", title: "Also clears the query tabs and the history" });
   const name = h(
     "span",
     { class: "user wide-only", title: `Roles: ${caller.roles.join(", ")}` },
     icon("user"),
     caller.user,
   );
-  fill(account, caller.user ? [name, signOut] : !caller.open && button("Sign in", promptSignIn));
+  fill(account, caller.user ? [name, leave] : !caller.open && button("Sign in", promptSignIn));
   isAdmitted = true;
   setCaller(caller);
   clusterStatus.poll();

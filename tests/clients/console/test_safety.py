@@ -83,8 +83,10 @@ def test_signing_in_to_an_empty_secured_database(page: Page) -> None:
         assert cluster.password not in stored
         assert "Basic " not in stored
 
+        assert "orders" in stored
         button(page, "Sign out").click()
         tab(dialog, "API key").click()
+        assert "orders" not in json.dumps(page.context.storage_state())
         dialog.get_by_label("API key").fill(cluster.create_key("rita"))
         page.keyboard.press("Enter")
         expect(page.get_by_role("banner")).to_contain_text("rita")

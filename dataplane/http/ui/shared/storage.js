@@ -1,6 +1,7 @@
 // Preferences, tabs and history in the browser's local storage. Credentials are never stored.
 
 const PREFIX = "phoenixmldb.";
+const PREFERENCES = ["split", "theme"];
 
 /**
  * @template T
@@ -24,5 +25,17 @@ export function save(key, value) {
     return true;
   } catch {
     return false;
+  }
+}
+
+/** Removes all that the next user of the browser must not see. A key is removed unless it is listed as a preference. */
+export function forgetUserData() {
+  try {
+    const kept = PREFERENCES.map((key) => PREFIX + key);
+    for (const key of Object.keys(localStorage)) {
+      if (key.startsWith(PREFIX) && !kept.includes(key)) localStorage.removeItem(key);
+    }
+  } catch {
+    // Storage is disabled, so it holds nothing.
   }
 }
