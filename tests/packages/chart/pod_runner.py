@@ -54,6 +54,8 @@ class PodRunner:
         self._threads = ThreadPoolExecutor(max_workers=32)
         self._tasks: list[Future[None]] = []
         self._addresses: Iterator[ipaddress.IPv4Address] = iter(())
+        # The upper half of the network. This machine has the first address of the lower half.
+        self.pod_network = ""
 
     def start(self) -> None:
         # Every pod gets a new address, as in Kubernetes. Docker allows that only in a subnet that was given explicitly.
@@ -61,7 +63,8 @@ class PodRunner:
         subnet = run("docker", "network", "inspect", "--format={{(index .IPAM.Config 0).Subnet}}", self.network).strip()
         run("docker", "network", "rm", self.network)
         run("docker", "network", "create", "--internal", f"--subnet={subnet}", self.network)
-        self._addresses = iter(list(ipaddress.IPv4Network(subnet).hosts())[100:])
+        _, pods = ipaddress.IPv4Network(subnet).subnets()
+        self.pod_network, self._addresses = str(pods), iter(pods.hosts())
         self._tasks.append(self._threads.submit(self._watch))
 
     def stop(self) -> None:

@@ -101,6 +101,9 @@ def install(kubernetes, image, tmp_path, monkeypatch):
             runner.start()
             stack.callback(print, f"The logs of the pods are in {runner.directory}")
             stack.callback(runner.stop)
+            is_secured = values.get("auth", {}).get("enabled", True)
+            if not is_secured:
+                cluster.values["auth"] = values["auth"] | {"trustedHosts": [runner.pod_network]}
             lookup = socket.getaddrinfo
 
             def cluster_dns(host, *arguments, **options):
@@ -114,7 +117,7 @@ def install(kubernetes, image, tmp_path, monkeypatch):
                 wait_for("the others to bootstrap", lambda: "member of cluster" in runner.output(f"{NAME}-1"))
                 runner.held.clear()
             cluster.notes = cluster.upgrade({}, "--install", *WAIT)
-            if values.get("auth", {}).get("enabled", True):
+            if is_secured:
                 cluster.follow(cluster.notes, "publish the CA certificate")
             return cluster
 
@@ -293,13 +296,26 @@ def test_a_scheduled_backup_restores(install):
         assert db.container("orders").get("order.xml").xml().text == "incremental"
 
 
-def test_an_unsecured_cluster_scales_and_can_be_secured_later(install):
+def test_a_cluster_without_users_scales_and_can_be_secured_later(install):
     cluster = install("open", {"auth": {"enabled": False}, "cluster": {"shards": 4}})
     with phoenixmldb.Client(cluster.service, discovery=False) as db:
+        # This machine is not a pod, and is not adopted although the cluster is empty.
+        with pytest.raises(phoenixmldb.PermissionDenied) as refusal:
+            db.create_container("orders")
+        host = re.search(r"phoenixmldb-cluster allow ([\d.]+)", refusal.value.help)[1]
+    auth = {"enabled": False, "trustedHosts": [cluster.runner.pod_network, host]}
+    with cluster.restarting_one_at_a_time(pods(3)):
+        cluster.follow(cluster.upgrade({"auth": auth}, *WAIT), "After you change the value")
+    with phoenixmldb.Client(cluster.service, discovery=False) as db:
         db.create_container("orders").put("order.xml", "<order/>")
+
     cluster.upgrade({"replicas": 4}, *WAIT)
     assert list(cluster.members()) == pods(4)
     shrink(cluster, {"replicas": 3}, pods(4)[3:])
+
+    cluster.kubectl("delete", f"pvc/data-{NAME}-2", f"pod/{NAME}-2")
+    cluster.cli(f"rebuild-node {NAME}-2 --timeout 10m --yes")
+    assert list(cluster.members()) == pods(3)
 
     cluster.follow(cluster.upgrade({"auth": {"enabled": True}}, *WAIT), "publish the CA certificate")
     assert_secured(cluster)

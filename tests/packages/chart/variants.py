@@ -54,7 +54,7 @@ VARIANTS: dict[str, Object] = {
     "split": {"controllers": {"separate": True}},
     "zones": {"zones": ["1", "2", "3"], "replicas": 5},
     "unsecured": {
-        "auth": {"enabled": False},
+        "auth": {"enabled": False, "trustedHosts": ["10.244.0.0/16", "fd00:10::/56"]},
         "networkPolicy": {"enabled": False},
         "podDisruptionBudget": {"enabled": False},
         "backup": {"enabled": True, "claim": "backups"},

@@ -102,6 +102,7 @@ spec:
             - --zone={{ . }}
             {{- end }}
             - --shutdown-timeout={{ $.Values.shutdownTimeoutSeconds }}s
+            - --join-token-file=/etc/phoenixmldb/join-tokens
             - --http-hosts={{ uniq $httpHosts | join "," }}
             {{- if $.Values.config }}
             - --config=/etc/phoenixmldb/config/config.json
@@ -109,7 +110,6 @@ spec:
             {{- if $.Values.auth.enabled }}
             - --require-auth
             - --secure-with=/etc/phoenixmldb/admin/password
-            - --join-token-file=/etc/phoenixmldb/join-tokens
             {{- range $hosts }}
             - {{ printf "--tls-name=%s" . | quote }}
             {{- end }}
@@ -139,6 +139,9 @@ spec:
             - {name: PHOENIXMLDB_TLS_CA, value: /data/node/tls/ca.crt}
             - {name: PHOENIXMLDB_USER, value: admin}
             - {name: PHOENIXMLDB_SECRET_FILE, value: /etc/phoenixmldb/admin/password}
+            {{- else }}
+            # A variable, because the previous version would reject an unknown flag.
+            - {name: PHOENIXMLDB_TRUSTED_HOSTS, value: {{ join "," $.Values.auth.trustedHosts | quote }}}
             {{- end }}
             {{- if $.Values.holdGeneration }}
             # A variable, because the previous version would reject an unknown flag.
@@ -169,8 +172,8 @@ spec:
             {{- end }}
             {{- if $.Values.auth.enabled }}
             - {name: admin, mountPath: /etc/phoenixmldb/admin, readOnly: true}
-            - {name: join-tokens, mountPath: /etc/phoenixmldb/join-tokens, readOnly: true}
             {{- end }}
+            - {name: join-tokens, mountPath: /etc/phoenixmldb/join-tokens, readOnly: true}
             {{- with $.Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -187,12 +190,12 @@ spec:
             defaultMode: 288 # 0440
             items:
               - {key: password, path: password}
+        {{- end }}
         - name: join-tokens
           secret:
             secretName: {{ $name }}-join-tokens
             defaultMode: 288 # 0440
             optional: true
-        {{- end }}
         {{- with $.Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -44,6 +44,15 @@
 {{- if hasKey (dig "server" dict .Values.config) "drainDelay" }}
 {{- fail "config.server.drainDelay would have no effect; set drainDelaySeconds, which also extends the pod's grace period" }}
 {{- end }}
+{{- /* The cluster would otherwise adopt the address of one pod, and reject that pod's successor and every Job. */}}
+{{- if not (or .Values.auth.enabled .Values.auth.trustedHosts) }}
+{{- fail "with auth.enabled=false, only trusted hosts are served, and pods change their addresses; set auth.trustedHosts to the pod network, as in --set 'auth.trustedHosts={10.244.0.0/16}', or enable auth" }}
+{{- end }}
+{{- range .Values.auth.trustedHosts }}
+{{- if regexMatch "/0+$" . }}
+{{- fail (printf "auth.trustedHosts has %s, which would give every address full access; list the pod network instead, or enable auth" .) }}
+{{- end }}
+{{- end }}
 {{- if and .Values.ingress.enabled (not .Values.ingress.host) }}
 {{- fail "ingress.enabled requires ingress.host; set it to the name that clients will use" }}
 {{- end }}
