@@ -26,9 +26,13 @@ pub fn handwritten_quotes(source: &str) -> impl Iterator<Item = &str> {
         "chmod ",
         " --",
     ];
+    let is_quoted_value = |word: &str| {
+        let inside = word.strip_prefix("'{").or(word.strip_prefix("\\\"{")).and_then(|rest| rest.split_once('}'));
+        inside.is_some_and(|(name, _)| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'))
+    };
     let quotes_a_value = |line: &str| {
         let mut commands = COMMANDS.iter().filter_map(|command| line.split_once(command)?.1.split([';', ',']).next());
-        commands.any(|command| command.contains(" '{") || command.contains(" \\\"{"))
+        commands.any(|command| command.split(' ').any(is_quoted_value))
     };
     let product = source.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
     let code = product.lines().map(str::trim).filter(|line| !line.starts_with("//"));
