@@ -30,7 +30,7 @@ pub fn handwritten_quotes(source: &str) -> impl Iterator<Item = &str> {
         let inside = word.strip_prefix("'{").or(word.strip_prefix("\\\"{")).and_then(|rest| rest.split_once('}'));
         inside.is_some_and(|(name, _)| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'))
     };
-    let quotes_a_value = |line: &str| {
+    let quotes_a_value = move |line: &str| {
         let mut commands = COMMANDS.iter().filter_map(|command| line.split_once(command)?.1.split([';', ',']).next());
         commands.any(|command| command.split(' ').any(is_quoted_value))
     };
