@@ -38,6 +38,12 @@ pub fn is_fixed(name: &str) -> bool {
     name != ANONYMOUS && built_in(name).is_some()
 }
 
+/// Whether the role is built in, or has been created.
+#[must_use]
+pub fn exists(access: &Access, role: &str) -> bool {
+    access.roles.contains_key(role) || built_in(role).is_some()
+}
+
 /// What a role allows; nothing if there is no such role.
 #[must_use]
 pub fn grants(access: &Access, role: &str) -> Vec<Grant> {

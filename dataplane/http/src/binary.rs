@@ -32,15 +32,21 @@ impl Upload {
             return named().map(Self::Binary);
         }
         Ok(match kind.essence.as_str() {
-            TEXT => named().map_or(Self::Parsed, Self::BinaryUnlessMarkup),
             "multipart/form-data" => {
                 let problem = unsupported("a document cannot be uploaded as multipart/form-data".to_owned());
                 return Err(problem.help("send the file itself as the body, as curl -T does"));
             }
+            // As bytes, such a document would escape its schema, and be missing from collections.
+            _ if context.method == Method::PUT && has_markup_name(&context.name()) => Self::Parsed,
+            TEXT => named().map_or(Self::Parsed, Self::BinaryUnlessMarkup),
             _ if kind.is_xml() || kind.is_json() || kind.is_unspecific() => Self::Parsed,
             _ => Self::Binary(named()?),
         })
     }
+}
+
+fn has_markup_name(name: &str) -> bool {
+    name.rsplit_once('.').is_some_and(|(_, own)| own.eq_ignore_ascii_case("xml") || own.eq_ignore_ascii_case("json"))
 }
 
 /// The member `mediaType` of `what` as a field of a message: empty for XML and JSON.

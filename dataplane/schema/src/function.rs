@@ -4,24 +4,29 @@ use crate::bundle::{Bundle, Language, Roots};
 use crate::cache::ValidatorCache;
 use crate::checks::Check;
 use crate::context::Context;
+use crate::element::Element;
 use crate::error::SchemaError;
 use crate::limits::QUERY_SCHEMAS_MAX;
 use crate::report::Violation;
+use crate::schematron;
 use crate::sources::scheme;
 use crate::validator::Validator;
 use parking_lot::Mutex;
+use phoenixmldb_xdm::catalog;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::json::JsonWriter;
 use phoenixmldb_xdm::reference::join;
 use phoenixmldb_xdm::serialize::xml::to_xml;
 use phoenixmldb_xdm::{Array, Atomic, ErrorCode, Function, Item, Map, Node, Sequence, Str};
 use phoenixmldb_xquery::DynamicContext;
+use phoenixmldb_xquery::approval::{Provenance, unapproved};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 const INVALID_SCHEMA: &str = "PXSC0001";
 const NOT_FOUND: &str = "FODC0002";
 
+const XSLT_NAMESPACE: &str = "http://www.w3.org/1999/XSL/Transform";
 const DATABASE_URI: &str = "phoenixmldb:///";
 
 #[derive(PartialEq)]
@@ -120,7 +125,34 @@ fn gather(schema: &Item, ignored: BTreeSet<Check>, context: &DynamicContext) -> 
             error.message
         })
     });
-    failure.map_or_else(|| bundle.map_err(rejected), Err)
+    let bundle = failure.map_or_else(|| bundle.map_err(rejected), Err)?;
+    check_approved(&bundle, schema, &uri, context)?;
+    Ok(bundle)
+}
+
+/// Schematron rules can copy the documents that they read into the report. With the role of an endpoint, a schema that reads
+/// any must therefore be approved.
+fn check_approved(bundle: &Bundle, main: &Item, main_uri: &str, context: &DynamicContext) -> Result<()> {
+    let Some(role) = context.resolver.role() else { return Ok(()) };
+    let is_rule = |element: Element| {
+        let namespace = element.name().uri.as_str();
+        namespace == XSLT_NAMESPACE || schematron::NAMESPACES.contains(&namespace)
+    };
+    // Any document can have a fragment that the schema includes.
+    let may_have_rules = |uri: &str, text: &str| {
+        matches!(Language::of(uri, text.as_bytes()), Ok(Language::RelaxNg))
+            || Element::parse(uri, text.as_bytes()).is_ok_and(|root| root.subtree().any(is_rule))
+    };
+    let (code, data): (Vec<_>, Vec<_>) = bundle.sources().iter().partition(|(uri, text)| may_have_rules(uri, text));
+    let read = data.iter().find(|(_, text)| !catalog::is_catalog(text.as_bytes()));
+    let Some((read, _)) = read.filter(|_| code.iter().any(|(uri, _)| *uri == main_uri)) else { return Ok(()) };
+    let provenance = |uri: &str| match main.as_node().filter(|_| uri == main_uri) {
+        Some(node) => Provenance::of(node),
+        None if uri.starts_with("file:") => Provenance::File,
+        None => context.resolver.document(uri).map_or(Provenance::Computed, |node| Provenance::of(&node)),
+    };
+    let code: Vec<_> = code.iter().map(|(uri, _)| provenance(uri)).collect();
+    role.objection(&code).map_or(Ok(()), |objection| Err(unapproved(&format!("read {read}"), &objection)))
 }
 
 /// References resolve against an absolute URI, but a query may use a plain name, even one without its container.

@@ -4,6 +4,7 @@
 //! XQuery 3.1 §2.1. The compiler builds the static context from [`Options`] and the prolog; all function items of a
 //! module share it. The dynamic context is passed to each run.
 
+use crate::approval::Role;
 use crate::shards::Shards;
 use crate::web::{HTTP_NAMESPACE, REQUEST_NAMESPACE, Request, SessionEdit, WEB_NAMESPACE};
 use phoenixmldb_xdm::atomic::Moment;
@@ -367,6 +368,19 @@ pub trait Resolver: Send + Sync {
     /// The name of the user who runs the query; `None` for an anonymous caller.
     fn user(&self) -> Option<&str> {
         None
+    }
+    /// The role that an endpoint lends to the query. Code that the query loads can use it only with an approval.
+    fn role(&self) -> Option<&Role> {
+        None
+    }
+    /// Why the current code may not use that role. `None`: it may, or there is none.
+    fn confinement(&self) -> Option<&str> {
+        None
+    }
+    /// The role for which `dbxml:approve` signs. Error: the user does not hold it.
+    fn held_role(&self, name: &str) -> Result<Role> {
+        let _ = name;
+        Err(fail("FOUP0002", "there are no roles here; call dbxml:approve() in a query of a cluster"))
     }
     /// A random UUID for `dbxml:uuid`, from a cryptographically secure source. Error: FOER0000.
     fn new_uuid(&self) -> Result<String> {

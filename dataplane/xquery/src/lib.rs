@@ -10,9 +10,11 @@
 //! Knows no storage and no network: documents come through a [`context::Resolver`]. `functions/signature.rs` has the
 //! table of all built-in functions.
 
+pub mod approval;
 pub mod basex;
 pub mod bulk_query;
 mod compile;
+mod confined;
 pub mod context;
 pub mod distribute;
 mod eval;

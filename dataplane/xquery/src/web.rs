@@ -1,5 +1,6 @@
 //! What a query that runs as an HTTP endpoint shares with its host: its code and its request.
 
+use crate::approval::Subject;
 pub use crate::session_change::{SessionChange, SessionEdit};
 use phoenixmldb_xdm::{Node, NodeKind, Tree};
 use std::collections::BTreeMap;
@@ -71,6 +72,8 @@ pub struct EndpointCode {
     pub versions: Vec<CodeVersion>,
     /// The files that it may read: the document in the container of static files for each `APPLICATION/PATH`.
     pub files: Option<Arc<BTreeMap<String, String>>>,
+    /// Those files with their approvals.
+    pub files_subject: Option<Arc<Subject>>,
 }
 
 /// One call of an endpoint.

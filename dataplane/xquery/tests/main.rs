@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
 mod advice;
+mod approval;
 mod basex;
 mod deep;
 mod functions;

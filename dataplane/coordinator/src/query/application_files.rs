@@ -2,13 +2,15 @@
 
 use crate::query::reader::{ClusterReader, Fetched};
 use parking_lot::Mutex;
-use phoenixmldb_access::Call;
+use phoenixmldb_access::{Call, hexadecimal};
 use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_protocol::trees::unreadable;
 use phoenixmldb_types::xquery_module::STATIC_CONTAINER;
 use phoenixmldb_xdm::error::{Result, fail, quoted};
 use phoenixmldb_xdm::{Node, ParseOptions, parse_xml};
+use phoenixmldb_xquery::approval::UNAPPROVED_CODE;
 use phoenixmldb_xquery::basex::file_path;
+use ring::digest::{SHA256, digest};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -50,7 +52,17 @@ impl ApplicationFiles {
         };
         let document = self.revision(uri).ok_or_else(missing)?;
         let fetched = reader.runtime.block_on(Box::pin(fetch(reader, &document)));
-        fetched.map_err(|error| reader.query_error(error))?.ok_or_else(missing)
+        let bytes = fetched.map_err(|error| reader.query_error(error))?.ok_or_else(missing)?;
+        // The approval of the files covers their hashes, and anybody who may write the container can replace a document.
+        if !document.ends_with(&hexadecimal(digest(&SHA256, &bytes).as_ref())) {
+            let message = format!(
+                "the file {} has been replaced since it was deployed; delete {STATIC_CONTAINER}/{document}, and \
+                 deploy again",
+                quoted(uri)
+            );
+            return Err(fail(UNAPPROVED_CODE, message));
+        }
+        Ok(bytes)
     }
 
     pub(super) fn document(&self, reader: &ClusterReader, uri: &str) -> Result<Node> {

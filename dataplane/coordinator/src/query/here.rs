@@ -130,8 +130,7 @@ impl QueryRun<'_> {
             writes: writes.unwrap_or_default(),
             is_updating: compiled.planned.query().is_updating(),
         };
-        let resolver =
-            Arc::new(ClusterResolver::new(coordinator.clone(), scope).for_endpoint(request.invocation.clone()));
+        let resolver = Arc::new(ClusterResolver::new(coordinator.clone(), scope).for_endpoint(request));
         if self.may_respond() {
             resolver.shards.may_deliver.store(false, Ordering::Relaxed);
         }

@@ -85,6 +85,7 @@ pub(crate) mod request;
 mod requests;
 pub(crate) mod resolver;
 pub(crate) mod results;
+mod roles;
 mod run;
 mod running;
 mod running_scout;

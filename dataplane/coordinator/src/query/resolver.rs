@@ -9,6 +9,7 @@ use crate::query::held_documents::Origin;
 use crate::query::history::timestamp_of;
 use crate::query::modules::StoredModules;
 use crate::query::reader::{ClusterReader, Fetched, ReadScope};
+use crate::query::request::QueryRequest;
 use crate::query::shards::ClusterShards;
 use crate::query::stylesheets::Stylesheets;
 use crate::stylesheet_cache::CompiledStylesheet;
@@ -24,6 +25,7 @@ use phoenixmldb_xdm::json::JsonWriter;
 use phoenixmldb_xdm::serialize::xml::document_to_xml;
 use phoenixmldb_xdm::update::PendingUpdates;
 use phoenixmldb_xdm::{Atomic, Item, Node, Sequence, Str, Tree};
+use phoenixmldb_xquery::approval::{Role, UNAPPROVED_CODE};
 use phoenixmldb_xquery::context::{NodeSource, StaticContext};
 use phoenixmldb_xquery::distribute::documents_variable;
 use phoenixmldb_xquery::shards::{ShardRequest, Shards};
@@ -49,6 +51,7 @@ pub(crate) struct ClusterResolver {
     /// Set if the query runs as an HTTP endpoint.
     invocation: Option<Arc<Invocation>>,
     files: Option<ApplicationFiles>,
+    role: Option<Role>,
     /// The size and the media type of the last result of `dbxml:binary-doc()`.
     last_binary: Mutex<Option<(usize, String)>>,
     scout: Option<Scout>,
@@ -85,14 +88,17 @@ impl ClusterResolver {
             schemas: QuerySchemas::default(),
             invocation: None,
             files: None,
+            role: None,
             last_binary: Mutex::default(),
             scout: None,
         }
     }
 
-    pub(crate) fn for_endpoint(self, invocation: Option<Arc<Invocation>>) -> Self {
+    pub(crate) fn for_endpoint(self, request: &QueryRequest) -> Self {
+        let invocation = request.invocation.clone();
         let files = invocation.as_ref().and_then(|invocation| invocation.code.files.clone()).map(ApplicationFiles::new);
-        Self { invocation, files, ..self }
+        let role = self.reader().coordinator.lent_role(request);
+        Self { invocation, files, role, ..self }
     }
 
     fn files_for(&self, uri: &str) -> Option<&ApplicationFiles> {
@@ -325,7 +331,23 @@ impl Resolver for ClusterResolver {
         self.reader().coordinator.user()
     }
 
+    fn role(&self) -> Option<&Role> {
+        self.role.as_ref()
+    }
+
+    fn held_role(&self, name: &str) -> Result<Role> {
+        // Whoever stores an endpoint could otherwise approve anything in the name of its callers.
+        if self.invocation.is_some() {
+            return Err(fail(UNAPPROVED_CODE, "an endpoint cannot approve code; call dbxml:approve() in a query"));
+        }
+        self.reader().held_role(name)
+    }
+
     fn module(&self, namespace: &str, hints: &[Str]) -> Result<Vec<(Option<Str>, String)>> {
+        if let Some(role) = &self.role {
+            let code = self.invocation.as_ref().map(|invocation| &*invocation.code);
+            return Ok(vec![self.reader().approved_module(role, code, namespace)?]);
+        }
         let (consistency, at) = match self.reader().scope.read {
             Read::Newest => (ReadConsistency::Strong, None),
             Read::At(at) | Read::Snapshot(at) => (ReadConsistency::Strong, Some(at.0)),

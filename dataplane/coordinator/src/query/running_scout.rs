@@ -32,7 +32,7 @@ impl QueryRun<'_> {
         let budget = yielding_budget(u64::MAX, move || Instant::now() >= deadline);
         let scout = Scout::new(prefetcher.clone(), budget.clone());
         let resolver = ClusterResolver::new(self.coordinator.clone(), ReadScope { transaction: None, ..scope.clone() });
-        let resolver = resolver.for_endpoint(self.request.invocation.clone()).scouting_for(of, scout);
+        let resolver = resolver.for_endpoint(self.request).scouting_for(of, scout);
         resolver.shards.may_deliver.store(false, Ordering::Relaxed);
 
         let mut context = dynamic_context(self.request, Arc::new(resolver));

@@ -24,6 +24,7 @@ use phoenixmldb_shard::{Committed, Outcome, Refusal, SessionStamp, ShardCommand}
 use phoenixmldb_types::idempotency::OnlyDocument;
 use phoenixmldb_types::shard_map::session_hash;
 use phoenixmldb_types::{ContainerName, DocumentName, Feature, ShardId, Timestamp, TxnHandle, boxed};
+use ring::hmac;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -72,7 +73,7 @@ impl Coordinator {
             let rule = "a read-only transaction commits nothing; omit the write id".to_owned();
             return Err(CoordinatorError::Field { field: "write_id", rule });
         }
-        let stamp = SessionStamp { fingerprint: Some(Fingerprint::of("transaction").field(digest).finish()), ..stamp };
+        let stamp = SessionStamp { fingerprint: Some(self.fingerprint_of(digest)?), ..stamp };
         // The predecessor has looked for a commit when it failed.
         let predecessor = if let Retry::Of(failed) = retry { self.active_transaction(failed).ok() } else { None };
         let mut delegation = predecessor
@@ -100,6 +101,18 @@ impl Coordinator {
         transaction.stamp.get_or_init(|| stamp);
         *transaction.delegation.lock() = delegation;
         Ok(Begun::Open(open))
+    }
+
+    /// A repetition is given the stored result, so only the same user may repeat a request. Others can compute the write id
+    /// of an idempotency key, and can make a plain fingerprint collide.
+    fn fingerprint_of(&self, digest: &[u8]) -> Result<u64, CoordinatorError> {
+        let map = self.router().map()?;
+        let mut fingerprint = Fingerprint::of("transaction");
+        if map.access.is_open() || !map.supports(Feature::SecureDefaults) {
+            return Ok(fingerprint.field(digest).finish());
+        }
+        let user = hmac::Key::new(hmac::HMAC_SHA256, self.user().unwrap_or_default().as_bytes());
+        Ok(fingerprint.field(hmac::sign(&user, digest)).finish())
     }
 
     /// `None` if a shard key decides where the document is. It does not depend on the generation, because another node may have

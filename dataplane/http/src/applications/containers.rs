@@ -1,6 +1,7 @@
 //! The containers, indexes and initial documents of an application.
 
 use super::Author;
+use super::approver::{Approver, is_code};
 use super::folder::{Container, File, Folder, media_type_of};
 use super::schemas::Schemas;
 use crate::auto_commit::Statement;
@@ -19,6 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub(super) struct ContainerPlan {
+    /// Stylesheets are stored even if they have not changed.
+    needs_approval: bool,
     created: Vec<CreateContainerRequest>,
     /// Indexes whose names get a new definition.
     replaced: Vec<DropIndexRequest>,
@@ -77,7 +80,7 @@ impl ContainerPlan {
     fn sync_documents(&mut self, name: &str, container: &Container, deployed: &BTreeMap<String, String>) {
         for (document, file) in &container.documents {
             let action = match deployed.get(document) {
-                Some(sha256) if *sha256 == file.sha256 => continue,
+                Some(sha256) if *sha256 == file.sha256 && !(self.needs_approval && is_code(document)) => continue,
                 Some(_) => "change",
                 None => "add",
             };
@@ -178,8 +181,13 @@ impl ContainerPlan {
     }
 
     /// The indexes of a container that the manifest no longer names stay, like the container itself.
-    pub(super) async fn new(author: &Author, folder: &Folder, deployed: &Application) -> Result<Self, Problem> {
-        let mut plan = Self::default();
+    pub(super) async fn new(
+        author: &Author,
+        folder: &Folder,
+        deployed: &Application,
+        needs_approval: bool,
+    ) -> Result<Self, Problem> {
+        let mut plan = Self { needs_approval, ..Self::default() };
         for (name, container) in &folder.containers {
             plan.add(author, name, container, deployed).await?;
             plan.add_schemas(Schemas::of(folder, name), deployed);
@@ -205,19 +213,21 @@ impl ContainerPlan {
     }
 
     /// The puts of the initial documents, each with the path of its file.
-    pub(super) fn puts(&self) -> Result<Vec<(&str, Statement)>, Problem> {
+    pub(super) fn puts(&self, approver: &Approver) -> Result<Vec<(&str, Statement)>, Problem> {
         let contents = self.documents.iter().filter_map(|document| Some((document, document.file.content.clone()?)));
         if contents.clone().map(|(_, content)| content.len()).sum::<usize>() > INITIAL_DATA_BYTES_MAX {
             return Err(too_large("the folder data/", INITIAL_DATA_BYTES_MAX).help("load these documents with import"));
         }
         let puts = contents.map(|(InitialDocument { container, name, file, may_replace }, content)| {
             let media_type = binary_type(name, &content).to_owned();
+            let metadata = if is_code(name) { approver.metadata(container, name, &content) } else { None };
             let (container, name) = (container.clone(), name.clone());
             let request = TransactionPutRequest {
                 container,
                 name,
                 content,
                 media_type,
+                metadata,
                 if_version: (!may_replace).then_some(0),
                 ..Default::default()
             };

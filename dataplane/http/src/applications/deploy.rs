@@ -4,6 +4,7 @@
 //! the code and the application's record, on the condition that nobody has changed them since they were checked.
 
 use super::Author;
+use super::approver::Approver;
 use super::change::{Change, Edits};
 use super::containers::{ContainerPlan, change};
 use super::folder::{DATA_FOLDER, Folder, fault_in_file};
@@ -38,6 +39,12 @@ struct CodePlan {
     change: Change,
     /// As it is deployed now; empty if it is not.
     deployed: Application,
+    /// For the application's stylesheets.
+    approver: Approver,
+    /// For its modules, which any endpoint can load.
+    module_approver: Approver,
+    /// What it has stored lacks the approval of one of its roles, and so is stored again.
+    needs_approval: bool,
     changes: Vec<DeploymentChange>,
     warnings: Vec<String>,
 }
@@ -151,13 +158,19 @@ impl CodePlan {
                 changes.push(change("settings", name, "change"));
             }
         }
+        let change = Change::new(table, edits);
+        let approver = Approver::new(&change.after, Some(name), access, caller);
         let mut plan = Self {
-            change: Change::new(table, edits),
+            module_approver: Approver::new(&change.after, None, access, caller),
+            needs_approval: folder.is_some() && !approver.has_approved(&change.before, name),
+            approver,
+            change,
             deployed: old.unwrap_or_default(),
             changes,
             warnings: Vec::new(),
         };
         plan.check(folder)?;
+        plan.approve_files(name, folder);
         plan.change.approve(access, caller)?;
         let own = || plan.change.after.endpoints.iter().filter(|it| it.application.as_deref() == Some(name));
         if access.is_open() && own().any(|endpoint| endpoint.call.role.is_some()) {
@@ -176,6 +189,24 @@ impl CodePlan {
             plan.warnings.push(format!("{} never sees the header Authorization; use dbxml:user()", endpoint.name));
         }
         Ok(plan)
+    }
+
+    /// Adds only edits that keep the texts, so the change need not be compiled again.
+    fn approve_files(&mut self, name: &str, folder: Option<&Folder>) {
+        let Change { before, after, edits } = &mut self.change;
+        let record = SourceId::Application(name.to_owned());
+        if self.needs_approval {
+            let code = folder.into_iter().flat_map(|folder| folder.code.keys());
+            for id in code.filter(|id| matches!(id, SourceId::Module(_))).chain([&record]) {
+                edits.entry(id.clone()).or_insert_with(|| Some(Source::clone(&after.sources[id])));
+            }
+            if self.changes.is_empty() {
+                self.changes.push(change("settings", name, "change"));
+            }
+        }
+        if let Some(Some(source)) = edits.get_mut(&record) {
+            source.file_approvals = self.approver.of_files(before, after, name);
+        }
     }
 
     fn check(&self, folder: Option<&Folder>) -> Result<(), Problem> {
@@ -201,8 +232,14 @@ impl CodePlan {
             let if_version = Some(self.change.before.sources.get(id).map_or(0, |stored| stored.version));
             Ok(match source {
                 Some(source) => {
-                    let content = source.to_document(id)?.into();
-                    Statement::Put(TransactionPutRequest { container, name, content, if_version, ..Default::default() })
+                    let content = source.to_document(id)?;
+                    let metadata = match id {
+                        SourceId::Module(_) => self.module_approver.metadata(&container, &name, content.as_bytes()),
+                        SourceId::Application(_) | SourceId::Endpoint(_) => None,
+                    };
+                    let content = content.into();
+                    let request = TransactionPutRequest { container, name, content, ..Default::default() };
+                    Statement::Put(TransactionPutRequest { if_version, metadata, ..request })
                 }
                 None => {
                     Statement::Delete(TransactionDeleteRequest { container, name, if_version, ..Default::default() })
@@ -340,7 +377,7 @@ impl Author {
     async fn deploy_once(&self, folder: &Arc<Folder>, is_dry_run: bool) -> Result<DeployResponse, Problem> {
         let name = &folder.name;
         let mut plan = self.plan(name, Some(folder)).await?;
-        let containers = ContainerPlan::new(self, folder, &plan.deployed).await?;
+        let containers = ContainerPlan::new(self, folder, &plan.deployed, plan.needs_approval).await?;
         plan.changes.splice(..0, containers.changes.iter().cloned());
         plan.warnings.extend(folder.warnings.iter().chain(&containers.warnings).cloned());
         if is_dry_run {
@@ -356,7 +393,7 @@ impl Author {
         if !missing_files.is_empty() {
             return Ok(DeployResponse { missing_files, ..plan.into_response(self, name, false) });
         }
-        let (files, mut statements): (Vec<&str>, Vec<Statement>) = containers.puts()?.into_iter().unzip();
+        let (files, mut statements): (Vec<&str>, Vec<Statement>) = containers.puts(&plan.approver)?.into_iter().unzip();
         statements.extend(containers.deletes());
         statements.extend(plan.statements()?);
         if !plan.change.edits.is_empty() {

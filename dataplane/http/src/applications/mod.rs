@@ -3,6 +3,7 @@
 //! | file | what |
 //! |---|---|
 //! | `change` | compiles a change against the stored code, and decides whether it may be made |
+//! | `approver` | approves the stylesheets and modules that endpoints load while they run |
 //! | `single` | stores or deletes one module or endpoint |
 //! | `folder` | reads the files of an application |
 //! | `obstacles` | lists what has to change in those files |
@@ -10,6 +11,7 @@
 //! | `deploy` | makes the cluster match a folder |
 //! | `service` | the gRPC service |
 
+mod approver;
 mod change;
 mod containers;
 pub(crate) mod deploy;

@@ -4,6 +4,7 @@
 //! then its callers has no other way. The response names them.
 
 use super::Author;
+use super::approver::Approver;
 use super::change::Change;
 use crate::endpoints::catalog::{TABLE_AGE_MAX, compiling};
 use crate::endpoints::source::{Source, SourceId};
@@ -86,9 +87,15 @@ impl SingleChange {
         request: PutDocumentRequest,
     ) -> Result<PutDocumentResponse, Problem> {
         let container = self.id.container();
-        let content = self.change.after.sources[&self.id].to_document(&self.id)?.into();
-        let request =
-            PutDocumentRequest { container: container.to_owned(), name: self.id.document(), content, ..request };
+        let (name, content) = (self.id.document(), self.change.after.sources[&self.id].to_document(&self.id)?);
+        let mut request = request;
+        if matches!(self.id, SourceId::Module(_)) {
+            let approver = Approver::new(&self.change.after, None, &author.access, &author.caller);
+            if let Some(approvals) = approver.metadata(container, &name, content.as_bytes()) {
+                request.metadata.get_or_insert_default().values.extend(approvals.values);
+            }
+        }
+        let request = PutDocumentRequest { container: container.to_owned(), name, content: content.into(), ..request };
         let put = || async { Ok(author.services.put_document(request.clone()).await?.into_inner()) };
         let stored = author.creating(container, put).await?;
         if self.change.is_unnoticed() {

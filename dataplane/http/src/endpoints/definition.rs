@@ -130,6 +130,8 @@ pub(crate) struct Serialization {
     pub(crate) method: Option<String>,
     /// The charset is left out, because the encoding determines it.
     pub(crate) media_type: Option<String>,
+    /// The output can leave out parts of the result, such as attributes, so a caller must not choose another format.
+    pub(crate) may_omit: bool,
 }
 
 impl Serialization {
@@ -149,7 +151,13 @@ impl Serialization {
         {
             return Err(Problem::invalid(format!("output:media-type {} is not a media type", quoted(text))));
         }
-        Ok(Self { method: declared.get("method").map(|method| method.trim().to_owned()), media_type })
+        let method = declared.get("method").map(|method| method.trim().to_owned());
+        let is_whole = |method: &str| ["xml", "xhtml", "html", "json", "adaptive"].contains(&method);
+        let may_omit = !method.as_deref().is_none_or(is_whole)
+            || declared.get("json-node-output-method").is_some_and(|method| !is_whole(method.trim()))
+            // It can set the method, or a character map.
+            || declared.contains_key("parameter-document");
+        Ok(Self { method, media_type, may_omit })
     }
 
     pub(crate) fn content_type(&self) -> &str {

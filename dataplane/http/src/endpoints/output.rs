@@ -148,7 +148,7 @@ impl Output {
         let mut writer = ResultWriter::new(if self.is_csv { Format::Csv } else { Format::Text });
         writer.omits_last_line_end =
             self.is_function && !self.is_csv && self.serialization.method.as_deref() != Some("csv");
-        let Serialization { method, media_type } = &self.serialization;
+        let Serialization { method, media_type, .. } = &self.serialization;
         if !self.is_csv {
             self.serialization.content_type().clone_into(&mut writer.text_media_type);
             let sent_type = head.and_then(|head| head.header("content-type")).unwrap_or(&writer.text_media_type);

@@ -20,6 +20,7 @@ const ENDPOINT_ENDING: &str = ".xq";
 const APPLICATION_ENDING: &str = ".app";
 
 const APPROVALS: &str = "approvals";
+const FILE_APPROVALS: &str = "file-approvals";
 
 /// What a document stores, with its name or namespace.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -113,12 +114,16 @@ pub(crate) struct Source {
     pub(crate) modified_ms: u64,
     /// The approvals of the endpoints that depend on it and have a role.
     pub(crate) approvals: Vec<String>,
+    /// In the record of an application: the approvals of its files, which also show for which roles its stylesheets and
+    /// modules were approved.
+    pub(crate) file_approvals: BTreeMap<String, String>,
 }
 
 impl Source {
     pub(crate) fn new(text: &str) -> Self {
         let digest = Sha256::digest(text).into();
-        Self { text: text.into(), digest, version: 0, modified_ms: 0, approvals: Vec::new() }
+        let (approvals, file_approvals) = Default::default();
+        Self { text: text.into(), digest, version: 0, modified_ms: 0, approvals, file_approvals }
     }
 
     /// A document that is not XML has no text, so that it fails to compile like any other faulty code.
@@ -129,9 +134,16 @@ impl Source {
         if let Some(tree) = tree.filter(|tree| tree.size(0) > 0) {
             let mut attributes = Vec::new();
             step(&tree, 1, Axis::Attribute, NodeTest::Any, &mut attributes);
-            let mut attributes = attributes.into_iter().map(|pre| Node { tree: tree.clone(), pre });
-            if let Some(approvals) = attributes.find(|it| it.name().is_some_and(|name| name.local == APPROVALS)) {
-                source.approvals = approvals.string_value().split_whitespace().map(str::to_owned).collect();
+            for attribute in attributes.into_iter().map(|pre| Node { tree: tree.clone(), pre }) {
+                let words = attribute.string_value().split_whitespace();
+                match attribute.name().map(|name| name.local.as_str()) {
+                    Some(APPROVALS) => source.approvals = words.map(str::to_owned).collect(),
+                    Some(FILE_APPROVALS) => {
+                        let pairs = words.filter_map(|word| word.split_once('='));
+                        source.file_approvals = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+                    }
+                    _ => {}
+                }
             }
         }
         Self { version: info.version, modified_ms: info.modified_ms, ..source }
@@ -145,6 +157,10 @@ impl Source {
             writer.attribute(&QName::local(attribute), id.name(), false)?;
             if !self.approvals.is_empty() {
                 writer.attribute(&QName::local(APPROVALS), &self.approvals.join(" "), false)?;
+            }
+            if !self.file_approvals.is_empty() {
+                let pairs = Vec::from_iter(self.file_approvals.iter().map(|(key, value)| format!("{key}={value}")));
+                writer.attribute(&QName::local(FILE_APPROVALS), &pairs.join(" "), false)?;
             }
             writer.text(&self.text)?;
             writer.end_element()
@@ -207,10 +223,12 @@ mod tests {
     #[test]
     fn a_source_survives_its_document() {
         let id = SourceId::module("urn:a&b").unwrap();
-        let source = Source { approvals: vec!["x".to_owned(), "y".to_owned()], ..Source::new("1 < 2\r\n") };
+        let (approvals, file_approvals) = (vec!["x".into(), "y".into()], [("approval:a".into(), "b==".into())].into());
+        let source = Source { approvals, file_approvals, ..Source::new("1 < 2\r\n") };
         let found = GetDocumentResponse { content: source.to_document(&id).unwrap().into(), ..Default::default() };
         let read = Source::of_document(&found);
         assert_eq!((read.digest, read.approvals), (source.digest, source.approvals));
+        assert_eq!(read.file_approvals, source.file_approvals);
         for id in [id, SourceId::endpoint("a").unwrap(), SourceId::application("a").unwrap()] {
             assert_eq!(SourceId::of_document(id.container(), &id.document()), Some(id));
         }

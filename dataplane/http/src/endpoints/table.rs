@@ -10,6 +10,7 @@ use crate::limits::ROUTES_MAX;
 use phoenixmldb_access::{EndpointCall, roles};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_types::{Access, Code};
+use phoenixmldb_xquery::approval::Subject;
 use phoenixmldb_xquery::header_reads::HeaderReads;
 use phoenixmldb_xquery::interface::Interface;
 use phoenixmldb_xquery::syntax::{locate, normalize_lines};
@@ -77,6 +78,22 @@ pub(crate) struct Table {
     pub(crate) files: HashMap<String, StaticFile>,
     pub(crate) units: HashMap<SourceId, Arc<Unit>>,
     approvals: HashSet<String>,
+}
+
+/// The files that the code of an application may read.
+pub(crate) struct Files {
+    documents: Arc<BTreeMap<String, String>>,
+    pub(crate) subject: Arc<Subject>,
+}
+
+impl Files {
+    pub(crate) fn of(name: &str, application: &Application, sources: &Sources) -> Self {
+        let documents = application.resource_documents(name);
+        let record = sources.get(&SourceId::Application(name.to_owned()));
+        let approvals = record.map(|record| record.file_approvals.clone()).unwrap_or_default();
+        let subject = Arc::new(Subject::files(name, &documents).with_approvals(approvals));
+        Self { documents: Arc::new(documents), subject }
+    }
 }
 
 /// Builds the endpoints of one source.
@@ -183,7 +200,7 @@ impl Table {
         let standalone = Settings::default();
         let readers = table.applications.iter().filter(|(_, application)| application.settings.dialect.is_some());
         let resources: HashMap<String, _> =
-            readers.map(|(name, application)| (name.clone(), Arc::new(application.resource_documents(name)))).collect();
+            readers.map(|(name, application)| (name.clone(), Files::of(name, application, &sources))).collect();
         for (id, source) in &sources {
             let is_served = match id {
                 SourceId::Application(_) => false,
@@ -203,7 +220,8 @@ impl Table {
                 let record = SourceId::Application(name.clone());
                 let version = sources[&record].version;
                 code.versions.push(CodeVersion { container: record.container(), document: record.document(), version });
-                code.files = Some(files.clone());
+                code.files = Some(files.documents.clone());
+                code.files_subject = Some(files.subject.clone());
             }
             let code = Arc::new(code);
             let header_reads = Arc::new(unit.interface.as_ref().map(|it| it.header_reads.clone()).unwrap_or_default());
@@ -248,7 +266,7 @@ impl Table {
 }
 
 pub(crate) fn check_role_exists(access: &Access, role: &str, endpoint: &Endpoint) -> Result<(), Problem> {
-    if access.roles.contains_key(role) || roles::built_in(role).is_some() {
+    if roles::exists(access, role) {
         return Ok(());
     }
     let message = format!("the endpoint {} runs with the role {role}, which does not exist", endpoint.name);

@@ -72,6 +72,8 @@ struct BuiltinItem {
     context: Arc<StaticContext>,
     focus: Option<Focus>,
     name: QName,
+    /// Unapproved code has made it, so it must not gain a role by being handed to approved code.
+    is_confined: bool,
 }
 
 impl Callable for BuiltinItem {
@@ -89,7 +91,9 @@ impl Callable for BuiltinItem {
         self.builtin.entry.updating
     }
     fn call(&self, args: Vec<Sequence>, ctx: &mut dyn Any) -> Result<Sequence> {
-        evaluator(ctx).run_builtin(&self.builtin, args, &self.context, self.focus.as_ref())
+        let run =
+            |evaluator: &mut Evaluator| evaluator.run_builtin(&self.builtin, args, &self.context, self.focus.as_ref());
+        if self.is_confined { evaluator(ctx).without_role(run) } else { run(evaluator(ctx)) }
     }
     fn as_any(&self) -> &dyn Any {
         self
@@ -325,7 +329,8 @@ fn make(reference: &FunctionRef, evaluator: &Evaluator, focus: Option<&Focus>) -
             };
             let name = QName::new(prefix, builtin.entry.namespace, builtin.entry.local);
             let (builtin, context, focus) = (builtin.clone(), context.clone(), focus.cloned());
-            Function::Callable(Arc::new(BuiltinItem { builtin, arity: *arity, context, focus, name }))
+            let is_confined = evaluator.dynamic.resolver.confinement().is_some();
+            Function::Callable(Arc::new(BuiltinItem { builtin, arity: *arity, context, focus, name, is_confined }))
         }
         FunctionRef::User(index) => {
             let (plan, home) = (evaluator.program.functions[*index].clone(), evaluator.home);

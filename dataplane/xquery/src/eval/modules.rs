@@ -5,6 +5,7 @@
 
 use super::context::Instance;
 use super::{Evaluator, Focus};
+use crate::approval::is_unapproved;
 use crate::compile::compile_program;
 use crate::compile::plan::FunctionRef;
 use crate::compile::plan::Program;
@@ -42,6 +43,15 @@ impl Evaluator {
         self.switch(home);
         let result = f(self);
         self.switch(back);
+        result
+    }
+
+    /// Runs `f` without the role of the endpoint, if there is one.
+    pub(crate) fn without_role<T>(&mut self, f: impl FnOnce(&mut Self) -> T) -> T {
+        let Some(confined) = self.dynamic.for_computed_code() else { return f(self) };
+        let own = std::mem::replace(&mut self.dynamic, Arc::new(confined));
+        let result = f(self);
+        self.dynamic = own;
         result
     }
 
@@ -88,8 +98,10 @@ impl Evaluator {
     pub(crate) fn load_module(&mut self, request: ModuleRequest) -> Result<Sequence> {
         let resolver = self.dynamic.resolver.clone();
         let found = resolver.module(&request.uri, &request.hints);
-        if !found.is_ok_and(|found| !found.is_empty()) {
-            return Err(fail("FOQM0002", format!("no module found for namespace {}", request.uri)));
+        match found {
+            Ok(found) if !found.is_empty() => {}
+            Err(error) if is_unapproved(&error) => return Err(error),
+            _ => return Err(fail("FOQM0002", format!("no module found for namespace {}", request.uri))),
         }
         let mut text = format!("import module {}", string_literal(&request.uri));
         for (index, hint) in request.hints.iter().enumerate() {

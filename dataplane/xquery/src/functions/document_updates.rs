@@ -4,6 +4,7 @@
 use super::args::Args;
 use super::documents::absolute;
 use super::signature::{Depends, FunctionEntry, function};
+use crate::approval::Subject;
 use crate::context::DATABASE_NAMESPACE;
 use crate::eval::CallContext;
 use phoenixmldb_xdm::error::{Result, fail, quoted};
@@ -18,6 +19,7 @@ pub(super) const TABLE: &[FunctionEntry] = &[
     updating("set-metadata", &["item()", "map(*)"], set_metadata_map),
     updating("set-metadata", &["item()", "xs:string", "xs:anyAtomicType"], set_metadata_value),
     updating("remove-metadata", &["item()", "xs:string*"], remove_metadata),
+    updating("approve", &["item()*", "xs:string"], approve),
 ];
 
 const fn updating(
@@ -212,4 +214,19 @@ fn remove_metadata(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Seq
     let args = Args::new(args);
     let keys = args.get(1).atomize()?.iter().map(Atomic::to_str).collect();
     change_metadata(ctx, &args, DocumentAction::RemoveMetadata(keys))
+}
+
+/// The approval covers the content that the query has read, so it is void if the document has changed since.
+fn approve(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    let args = Args::new(args);
+    let resolver = ctx.dynamic().resolver.clone();
+    let role = resolver.held_role(&args.text_or_empty(1)?)?;
+    for item in args.get(0) {
+        let uri = uri_of(ctx, &Args::new(vec![item.into()]), 0)?;
+        let document = resolver.document(&uri)?;
+        let facts = document.tree.facts().ok_or_else(|| fail("FOUP0002", format!("{uri} is not a stored document")))?;
+        let (key, value) = role.approve(&Subject::document(&facts.container, &facts.name, &document));
+        add(ctx, &uri, [DocumentAction::SetMetadata(vec![(Str::from(key), Str::from(value))])]);
+    }
+    Ok(Sequence::Empty)
 }

@@ -3,6 +3,7 @@
 use super::args::{Args, boolean, strings};
 use super::signature::{Depends, FunctionEntry, fun, function};
 use super::uri;
+use crate::approval::is_available;
 use crate::context::{DATABASE_NAMESPACE, NodeSource};
 use crate::eval::CallContext;
 use phoenixmldb_xdm::error::{Result, fail, quoted};
@@ -108,7 +109,8 @@ fn binary_doc(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence
 fn doc_available(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let Some(text) = Args::new(args).text(0)? else { return Ok(boolean(false)) };
     let Ok(uri) = absolute(ctx, &text, "FODC0005") else { return Ok(boolean(false)) };
-    Ok(boolean(!uri.contains('#') && ctx.evaluator.read_document(&uri, ctx.static_context.base_uri.as_deref()).is_ok()))
+    let base = ctx.static_context.base_uri.as_deref();
+    Ok(boolean(!uri.contains('#') && is_available(ctx.evaluator.read_document(&uri, base))?))
 }
 
 pub(crate) fn collection_uri(ctx: &CallContext<'_>, args: Vec<Sequence>) -> Result<Option<String>> {
@@ -183,7 +185,7 @@ fn unparsed_text_lines(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result
 }
 
 fn unparsed_text_available(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
-    Ok(boolean(matches!(text_of(ctx, args), Ok(Some(_)))))
+    Ok(boolean(!args[0].is_empty() && is_available(text_of(ctx, args))?))
 }
 
 fn environment_variable(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {

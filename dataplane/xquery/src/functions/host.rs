@@ -38,10 +38,12 @@ pub(super) const TABLE: &[FunctionEntry] = &[
 ];
 
 fn state(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    ctx.evaluator.dynamic.require_approved("read the session")?;
     Ok(ctx.evaluator.attributes.get(&Args::new(args).text_or_empty(0)?).cloned().unwrap_or_default())
 }
 
 fn set_state(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    ctx.evaluator.dynamic.require_approved("change the session")?;
     let mut args = Args::new(args);
     let key = args.text_or_empty(0)?;
     ctx.dynamic().budget.retain((key.len() + size_of::<Sequence>()) as u64)?;

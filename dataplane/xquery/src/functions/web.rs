@@ -29,9 +29,9 @@ const URL: &[&str] = &["xs:string", "map(*)", "xs:string"];
 
 pub(super) const TABLE: &[FunctionEntry] = &[
     of_request(DATABASE_NAMESPACE, "user", &[], "xs:string?", |ctx, _| Ok(strings(ctx.dynamic().resolver.user()))),
-    of_request(REST_NAMESPACE, "base-uri", &[], "xs:anyURI", |ctx, _| Ok(any_uri(&request(ctx)?.base_path))),
+    of_request(REST_NAMESPACE, "base-uri", &[], "xs:anyURI", |ctx, _| Ok(any_uri(&paths(ctx)?.base_path))),
     of_request(REST_NAMESPACE, "build-absolute-uri", &["xs:anyAtomicType+"], "xs:anyURI", build_absolute_uri),
-    of_request(REST_NAMESPACE, "uri", &[], "xs:anyURI", |ctx, _| Ok(any_uri(&request(ctx)?.path))),
+    of_request(REST_NAMESPACE, "uri", &[], "xs:anyURI", |ctx, _| Ok(any_uri(&paths(ctx)?.path))),
     of_request(REQUEST_NAMESPACE, "method", &[], "xs:string", |ctx, _| Ok(strings([request(ctx)?.method.as_str()]))),
     of_request(REQUEST_NAMESPACE, "path", &[], "xs:string", |ctx, _| Ok(strings([request(ctx)?.path.as_str()]))),
     of_request(REQUEST_NAMESPACE, "query", &[], "xs:string?", |ctx, _| Ok(strings(request(ctx)?.query.as_deref()))),
@@ -62,7 +62,14 @@ pub(super) const TABLE: &[FunctionEntry] = &[
         .depends(Depends::Call),
 ];
 
+/// A request has the passwords and cookies of visitors, which unapproved code must not collect.
 pub(super) fn request<'a>(ctx: &'a CallContext<'_>) -> Result<&'a Request> {
+    ctx.evaluator.dynamic.require_approved("read the request")?;
+    paths(ctx)
+}
+
+/// The request, for a function that only builds links.
+fn paths<'a>(ctx: &'a CallContext<'_>) -> Result<&'a Request> {
     let request = ctx.evaluator.dynamic.resolver.request();
     request.ok_or_else(|| fail("XPDY0002", "there is no HTTP request: this function works only in an endpoint"))
 }
@@ -81,7 +88,7 @@ fn build_absolute_uri(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<
         }
         Ok(())
     })?;
-    Ok(any_uri(&format!("{}{}", request(ctx)?.base_path, segments.join("/"))))
+    Ok(any_uri(&format!("{}{}", paths(ctx)?.base_path, segments.join("/"))))
 }
 
 fn values(pairs: &[(String, String)], args: Vec<Sequence>, is_same: fn(&str, &str) -> bool) -> Result<Sequence> {

@@ -117,7 +117,11 @@ impl RecentStylesheets {
         options: &CompileOptions,
         dynamic: &DynamicContext,
     ) -> Result<Arc<Program>> {
-        let key = key(given, options);
+        let mut key = key(given, options);
+        // The static variables of an earlier program may hold what only the role can read.
+        if dynamic.resolver.confinement().is_some() {
+            key.insert_str(0, "confined ");
+        }
         if let Some((_, entry)) = self.0.iter().find(|(known, entry)| *known == key && entry.suits(options)) {
             return Ok(entry.program.clone());
         }

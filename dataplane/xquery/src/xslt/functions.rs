@@ -4,6 +4,7 @@ use super::compile::is_element;
 use super::lexical::{self, EXSLT_NAMESPACE, XSLT_NAMESPACE, recoded};
 use super::plan::Operation;
 use super::run::{Phase, Transformer, copy_of, snapshot};
+use crate::approval::is_available;
 use crate::compile::types::list_type;
 use crate::context::FN_NAMESPACE;
 use crate::eval::CallContext;
@@ -180,8 +181,8 @@ fn document(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> 
 
 fn stream_available(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let uri = lexical::absolute(&text(&args[0])?, ctx.static_context.base_uri.as_deref());
-    Ok((!args[0].is_empty() && ctx.evaluator.read_document(&uri, ctx.static_context.base_uri.as_deref()).is_ok())
-        .into())
+    let base = ctx.static_context.base_uri.as_deref();
+    Ok((!args[0].is_empty() && is_available(ctx.evaluator.read_document(&uri, base))?).into())
 }
 
 fn copies(ctx: &mut CallContext<'_>, mut args: Vec<Sequence>, copy: fn(&Node) -> Result<Node>) -> Result<Sequence> {

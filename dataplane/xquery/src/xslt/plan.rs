@@ -1,6 +1,7 @@
 //! The compiled form of a stylesheet: rules and instructions, whose expressions are ordinary [`Plan`]s.
 
 use crate::compile::plan::{Plan, Predicate, SharedCollation, Slot, StepTest};
+use crate::confined::LoadedModule;
 use crate::context::{DecimalFormat, StaticContext};
 use crate::syntax::ast::Span;
 use hashbrown::HashMap;
@@ -42,6 +43,8 @@ pub(crate) struct Declarations {
     pub(super) is_version_1: bool,
     /// The modules that the resolver cannot provide, by URI, for `document('')`.
     pub(super) modules: HashMap<Str, Node>,
+    /// Decides, for each caller anew, whether the stylesheet may use a role.
+    pub(super) loaded: Vec<LoadedModule>,
     pub(crate) decimal_formats: std::collections::HashMap<Option<QName>, DecimalFormat>,
     /// An entry for each element of the stylesheet. A span is the range of an element and its descendants in this list.
     pub(crate) locations: Vec<Location>,

@@ -198,6 +198,8 @@ pub(crate) fn transform(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Resul
         budget: ctx.evaluator.dynamic.budget.clone(),
     };
     let program = ctx.evaluator.stylesheets.get(&given, &options, &dynamic)?;
+    let confined = program.stylesheet.as_ref().and_then(|declared| dynamic.for_modules(&declared.loaded));
+    let dynamic = confined.unwrap_or(dynamic);
     let overrides = request.map("serialization-params")?;
     let own_log = request.vendor_flag("messages")?.then(MessageLog::default);
     let log = own_log.clone().or_else(|| ctx.evaluator.xslt.as_ref()?.log.clone());

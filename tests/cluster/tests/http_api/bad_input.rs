@@ -34,7 +34,7 @@ async fn malformed_bodies_and_parameters(api: &Api) {
         (422, "the document is JSON", DOCUMENT, "application/xml", "{}"),
         (422, "does not begin with an object", DOCUMENT, JSON, "<a/>"),
         (422, "does not begin with an object", DOCUMENT, JSON, &unclosed),
-        (415, "not a media type", DOCUMENT, "png", "<a/>"),
+        (415, "not a media type", "PUT /v1/containers/c/documents/a", "png", "<a/>"),
         (415, "multipart/form-data", DOCUMENT, "multipart/form-data; boundary=a", "<a/>"),
         (415, "unknown charset", DOCUMENT, "text/xml; charset=klingon", "<a/>"),
         (400, "document name", "PUT /v1/containers/c/documents/a/../b", "", "<a/>"),

@@ -18,6 +18,11 @@ pub(super) async fn check(api: &Api) {
         problem(422, "not well-formed", put(name, media_type, "<svg").await);
         assert!(json(201, put(name, media_type, "<svg/>").await)["mediaType"].is_null());
     }
+    for (name, media_type, body) in [("d.xml", "application/x-xml", "<d/>"), ("d.JSON", "text/x-json", "{}")] {
+        assert!(json(201, put(name, media_type, body).await)["mediaType"].is_null());
+        problem(422, "binary=true", put(name, "text/plain", "hello").await);
+        assert_eq!(json(200, put(&format!("{name}?binary=true"), media_type, body).await)["mediaType"], media_type);
+    }
     problem(422, "binary=true", put("c", "application/octet-stream", "hello").await);
 
     let get = |name: &str| api.request(&format!("GET {documents}/{name}"));

@@ -1,6 +1,7 @@
 //! The HTTP API. Each test shares one cluster among the checks of several files.
 
 mod applications;
+mod approvals;
 mod bad_input;
 mod binary;
 mod browsers;

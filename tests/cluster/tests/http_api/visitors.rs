@@ -1,6 +1,6 @@
 //! What anonymous visitors receive from the public endpoints of a secured cluster.
 
-use super::{Api, expect, problem};
+use super::{Api, XQUERY, expect, problem};
 use phoenixmldb_client::{Client, ClusterClientOptions, Credentials};
 use phoenixmldb_cluster_tests::secrets::PASSWORD;
 
@@ -12,15 +12,18 @@ async fn secure<'a>(api: &'a Api, open: &Client) -> Site<'a> {
         Client::new(ClusterClientOptions { nodes: vec![api.0.clone()], credentials, ..Default::default() }).unwrap();
     admin.require_login(true).await.unwrap();
     admin.set_role("site", vec!["query,put:shop".to_owned()]).await.unwrap();
-    Site { api, login: format!("Bearer {}", admin.create_key("root", None).await.unwrap().key) }
+    Site { api, login: format!("Bearer {}", admin.create_key("root", None).await.unwrap().key), admin }
 }
 
 pub(super) async fn check(api: &Api, open: &Client) {
     let site = secure(api, open).await;
     Box::pin(a_late_error_is_hidden_and_gets_the_error_page(&site)).await;
     Box::pin(a_key_replays_only_for_the_visitor_who_used_it(&site)).await;
+    Box::pin(a_stored_result_is_not_repeated_for_another_user(&site)).await;
     Box::pin(the_items_of_a_result_form_one_body(&site)).await;
     Box::pin(an_endpoint_keeps_its_own_entity_tag(&site)).await;
+    Box::pin(asking_for_csv_reveals_nothing_that_the_output_omits(&site)).await;
+    Box::pin(super::approvals::check(api, &site.admin)).await;
 }
 
 /// The retries run at the leader, which has not seen their requests.
@@ -49,6 +52,7 @@ pub(super) async fn check_contention(nodes: &[Api], open: &Client) {
 struct Site<'a> {
     api: &'a Api,
     login: String,
+    admin: Client,
 }
 
 impl Site<'_> {
@@ -104,6 +108,19 @@ async fn a_key_replays_only_for_the_visitor_who_used_it(site: &Site<'_>) {
     }
 }
 
+async fn a_stored_result_is_not_repeated_for_another_user(site: &Site<'_>) {
+    site.admin.add_user("watcher", None, vec!["monitor".into()]).await.unwrap();
+    let watcher = format!("Bearer {}", site.admin.create_key("watcher", None).await.unwrap().key);
+    let update = |login: &str| {
+        let request = site.api.request("POST /v1/update").header("Authorization", login);
+        let request = request.header("Phoenixml-Write-Id", "0123456789abcdef0123456789abcdef.1.0.0");
+        request.body(XQUERY, "dbxml:put('shop/once.xml', <a/>), dbxml:uuid()").send()
+    };
+    let first = expect(200, update(&site.login).await);
+    problem(422, "WRITE_ID_REUSED", update(&watcher).await);
+    assert_eq!(expect(200, update(&site.login).await).body, first.body);
+}
+
 async fn the_items_of_a_result_form_one_body(site: &Site<'_>) {
     const DECLARED: &str = "%output:omit-xml-declaration('no')";
     let cases = [
@@ -144,5 +161,20 @@ async fn an_endpoint_keeps_its_own_entity_tag(site: &Site<'_>) {
             let request = site.api.request("GET /app/tagged/bytes").header("Range", "bytes=1-");
             expect(status, request.header(header, tag).send().await);
         }
+    }
+}
+
+async fn asking_for_csv_reveals_nothing_that_the_output_omits(site: &Site<'_>) {
+    let cases = [
+        ("%output:method('text')", ""),
+        ("%output:method('json') %output:json-node-output-method('text')", ""),
+        ("", "web:response-header(map { 'method': 'text' }),"),
+    ];
+    for (number, (annotations, head)) in cases.into_iter().enumerate() {
+        let name = format!("omits{number}");
+        let body = format!("{head} <user hash='secret'>Anna</user>");
+        site.publish(&name, &format!("declare %rest:path('/{name}') {annotations} function m:f() {{ {body} }};")).await;
+        let page = expect(200, site.api.request(&format!("GET /app/{name}")).header("Accept", "text/csv").send().await);
+        assert_eq!(page.body.trim().trim_matches('"'), "Anna", "{annotations} {head}");
     }
 }

@@ -70,15 +70,32 @@ fn is_confidential(problem: &Problem) -> bool {
     (problem.status.is_server_error() || is_contention) && problem.error.get("http_status").is_none()
 }
 
-/// Keeps the status and the code, which say whether to retry.
-pub(super) fn without_details(problem: Problem) -> Problem {
+/// A query can build any other error code from what it has read.
+fn is_predefined(xquery_code: &str) -> bool {
+    let (letters, digits) = xquery_code.split_at_checked(4).unwrap_or_default();
+    let is_letters = letters.bytes().all(|byte| byte.is_ascii_uppercase());
+    is_letters && digits.len() == 4 && digits.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Messages, advice and paths can have the values and the names of documents, which a purge could not erase from a log.
+fn log(problem: &Problem, endpoint: Option<&Endpoint>, event: &str) {
+    let error = &problem.error;
     tracing::warn!(
-        error = problem.error.message,
-        help = problem.error.help,
-        "a request of an anonymous visitor failed"
+        endpoint = endpoint.map(|endpoint| endpoint.name.as_str()),
+        code = error.code.name(),
+        xquery_code = error.get("xquery_code").filter(|code| is_predefined(code)),
+        module = error.get("module"),
+        line = error.get("line"),
+        column = error.get("column"),
+        "{event}"
     );
+}
+
+/// Keeps the status and the code, which say whether to retry.
+pub(super) fn without_details(problem: Problem, endpoint: Option<&Endpoint>) -> Problem {
+    log(&problem, endpoint, "a request of an anonymous visitor failed");
     let hidden = Problem::new(problem.error.code, "the server could not answer this request");
-    hidden.with_status(problem.status).help("try again later; the operator finds the cause in the node's log")
+    hidden.with_status(problem.status).help("try again later; a user who has signed in is shown the cause")
 }
 
 /// The error's own code, if it has one, and that of its status.
@@ -153,7 +170,8 @@ impl Visit {
         let identity = self.context.services.for_endpoint(&audience).authenticate().await?;
         if audience.is_public && !identity.open && identity.user.is_empty() {
             let problem = failure.problem;
-            failure.problem = if is_confidential(&problem) { without_details(problem) } else { problem };
+            failure.problem =
+                if is_confidential(&problem) { without_details(problem, failure.endpoint) } else { problem };
             failure.problem.error.metadata.retain(|key, _| key == "http_status");
         }
         let mut shown = self.show(snapshot, &failure, &codes).await;
@@ -174,9 +192,22 @@ impl Visit {
                 Ok(response)
             }
             Err(problem) => {
-                tracing::warn!(path = self.path, error = problem.error.message, "an error page failed");
+                log(&problem, page, "an error page failed");
                 Ok(plain)
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_predefined_error_codes_are_logged() {
+        assert!(is_predefined("FORG0001") && is_predefined(OUTDATED_CODE));
+        for code in ["", "FORG", "FORG00012", "Anna1234", "Q{urn:a}FORG0001", "FORé0001"] {
+            assert!(!is_predefined(code), "{code}");
         }
     }
 }

@@ -197,7 +197,7 @@ impl Visit {
     async fn unless_stranger<T>(&mut self, loaded: Result<T, Problem>) -> Result<T, Problem> {
         match loaded {
             Err(problem) if self.context.services.authenticate().await.is_err() => {
-                Err(errors::without_details(problem))
+                Err(errors::without_details(problem, None))
             }
             loaded => loaded,
         }

@@ -126,10 +126,11 @@ impl Visit {
             request,
             session_change: Mutex::default(),
         });
+        // An endpoint that declares text/csv may build the text itself, so it is never overridden.
+        let offers_csv = definition.produces.is_empty() && !definition.serialization.may_omit;
         let output = Output {
             serialization: definition.serialization.clone(),
-            // An endpoint that declares text/csv may build the text itself, so it is never overridden.
-            is_csv: definition.produces.is_empty() && self.weight_of(CSV) > self.weight_of(content_type),
+            is_csv: offers_csv && self.weight_of(CSV) > self.weight_of(content_type),
             is_function: definition.is_function,
             is_basex: definition.is_basex,
             is_committed: definition.is_updating,

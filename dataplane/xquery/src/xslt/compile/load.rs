@@ -4,6 +4,8 @@
 use super::element::{Child, Element, Scope};
 use super::expressions::{TemplatePart, template_parts};
 use super::grammar;
+use crate::approval::Provenance;
+use crate::confined::LoadedModule;
 use crate::context::{Dialect, DynamicContext, Options, StaticContext};
 use crate::functions::nodes::base_of;
 use crate::functions::parsing::{attribute, elements};
@@ -69,6 +71,9 @@ pub(super) struct Loader<'a> {
     pub(super) statics: HashMap<QName, Sequence>,
     pub(super) locations: Vec<Location>,
     pub(super) documents: hashbrown::HashMap<Str, Node>,
+    pub(super) loaded: Vec<LoadedModule>,
+    /// The context of static expressions, once a module has been read that may not use the role of the query.
+    confined: Option<Arc<DynamicContext>>,
     /// Everything that was read through the resolver.
     pub(super) read_uris: Vec<Str>,
     /// Whether a static expression has read something that may differ in the next query.
@@ -91,6 +96,8 @@ impl<'a> Loader<'a> {
             statics: HashMap::new(),
             locations: Vec::new(),
             documents: hashbrown::HashMap::new(),
+            loaded: Vec::new(),
+            confined: None,
             read_uris: Vec::new(),
             is_volatile: false,
             static_origins: HashMap::new(),
@@ -175,6 +182,7 @@ impl<'a> Loader<'a> {
             let (code, verb) = if open.level == level.id { ("XTSE0180", "includes") } else { ("XTSE0210", "imports") };
             return Err(fail(code, format!("{} {verb} itself; remove the cycle", location.unwrap_or_default())));
         }
+        self.add_loaded(&root, location.is_some());
         let given = self.options.base_uri.clone().filter(|_| self.open.is_empty());
         let uri = given.clone().or_else(|| root.tree.base_uri().cloned()).or_else(|| location.clone());
         let base_uri = given.or_else(|| base_of(&root.parent()?, uri.as_ref())).or_else(|| uri.clone());
@@ -187,6 +195,25 @@ impl<'a> Loader<'a> {
         self.root(&root, &self.outer_scope(&root, base_uri), &module, level)?;
         self.open.pop();
         Ok(())
+    }
+
+    fn add_loaded(&mut self, root: &Node, is_fetched: bool) {
+        let resolver = &self.dynamic.resolver;
+        // A stylesheet can give any URI to a document that it constructs.
+        let is_file = |uri: &&Str| {
+            uri.starts_with("file:")
+                && resolver.application_files().is_some()
+                && (is_fetched || resolver.document(uri).is_ok_and(|file| file == root.at(0)))
+        };
+        let provenance = match root.tree.document_uri().filter(is_file) {
+            Some(_) => Provenance::File,
+            None => Provenance::of(root),
+        };
+        let is_whole = !matches!(provenance, Provenance::Computed) && root.tree.parent(root.pre) == Some(0);
+        self.loaded.push(LoadedModule { provenance, own_uri: root.tree.document_uri().filter(|_| is_whole).cloned() });
+        if self.confined.is_none() {
+            self.confined = self.dynamic.for_modules(&self.loaded[self.loaded.len() - 1..]).map(Arc::new);
+        }
     }
 
     fn text_of(&self, node: &Node) -> String {
@@ -400,8 +427,8 @@ impl<'a> Loader<'a> {
 
     fn evaluate(&mut self, expr: &Expr, element: &Element) -> Result<Sequence> {
         let context = StaticContext { dialect: Dialect::XsltStatic, ..StaticContext::clone(element.context()) };
-        let evaluated =
-            evaluate_alone(expr, context, &self.statics, self.dynamic).map_err(|error| element.locate(error))?;
+        let dynamic = self.confined.as_ref().unwrap_or(self.dynamic);
+        let evaluated = evaluate_alone(expr, context, &self.statics, dynamic).map_err(|error| element.locate(error))?;
         self.is_volatile |= evaluated.is_volatile;
         Ok(evaluated.value)
     }

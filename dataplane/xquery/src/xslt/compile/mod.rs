@@ -82,6 +82,7 @@ pub(super) fn compile(
     })?;
     declared.defers_errors = options.is_schematron;
     declared.locations = loader.locations;
+    declared.loaded = loader.loaded;
     // New handles, so that a cached stylesheet does not keep what the query has attached to its documents.
     let detached = |(uri, node): (Str, phoenixmldb_xdm::Node)| {
         (uri, phoenixmldb_xdm::Node::root_of(&node.tree.handle(None, None)))

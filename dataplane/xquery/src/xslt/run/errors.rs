@@ -2,6 +2,7 @@
 
 use super::Transformer;
 use super::output::Output;
+use crate::approval::is_unapproved;
 use crate::eval::Env;
 use crate::xslt::lexical;
 use crate::xslt::plan::{Block, Catch, Message};
@@ -11,7 +12,9 @@ use phoenixmldb_xdm::{Atomic, ErrorCode, Flattened, Item, Limit, Node, NodeKind,
 
 impl Transformer<'_> {
     pub(super) fn is_recoverable(&mut self, error: &Error) -> bool {
-        Limit::of(error).is_none() && !error.is(ErrorCode("XTDE0640")) && !self.state().has_failed
+        // A pattern that is denied a document must not silently stop matching.
+        let is_fatal = Limit::of(error).is_some() || error.is(ErrorCode("XTDE0640")) || is_unapproved(error);
+        !is_fatal && !self.state().has_failed
     }
 
     #[inline(never)]

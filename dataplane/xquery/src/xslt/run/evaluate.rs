@@ -116,11 +116,10 @@ impl Transformer<'_> {
             return Err(fail("XTTE3210", "context-item must select at most one item"));
         }
         let prepared = self.prepare(id, &text, Arc::new(context), names)?;
-        checked(
-            prepared.run(self.evaluator, values, item.first().and_then(alone))?,
-            evaluate.check.as_ref(),
-            self.budget(),
-        )
+        // The text may come from any document, so the approval of the stylesheet does not cover it.
+        let focus = item.first().and_then(alone);
+        let value = self.evaluator.without_role(|evaluator| prepared.run(evaluator, values, focus))?;
+        checked(value, evaluate.check.as_ref(), self.budget())
     }
 
     /// `dyn:evaluate`, which sees all variables, and returns nothing for an invalid expression.
@@ -133,7 +132,7 @@ impl Transformer<'_> {
         let text = crate::xslt::functions::text(&self.eval(&operands[0], env)?)?;
         let values = operands[2..].iter().map(|variable| self.eval(variable, env)).collect::<Result<_>>()?;
         match self.prepare(operands[0].span.start, &text, scope.context.clone(), scope.variables.clone()) {
-            Ok(prepared) => prepared.run(self.evaluator, values, env.focus.clone()),
+            Ok(prepared) => self.evaluator.without_role(|evaluator| prepared.run(evaluator, values, env.focus.clone())),
             Err(error) if self.is_recoverable(&error) => self.warn(error.message).map(|()| Sequence::Empty),
             Err(error) => Err(error),
         }
