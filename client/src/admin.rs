@@ -235,12 +235,20 @@ impl Client {
         .await
     }
 
-    /// Sets the security level: `open`, `tls`, `peers` or `clients`. At level `tls`, nodes obtain certificates
-    /// automatically, shortly after this call returns.
+    /// Raises the security level. At `peers`, every new node needs a join token; at `clients`, clients must use TLS too.
+    /// A level below the current one changes nothing.
     ///
     /// Errors: `REFUSED`, listing the nodes or clients that would be locked out.
     pub async fn set_security_level(&self, level: &str) -> Result<SecurityView, ClientError> {
         self.close(level, false).await
+    }
+
+    /// Lowers the security level. At `peers`, clients may connect without TLS again. Nodes keep their mutual TLS, so
+    /// `tls` only lets named nodes join without a token again.
+    ///
+    /// Errors: `REFUSED` for `open`, and for `tls` if the cluster has users.
+    pub async fn lower_security_level(&self, level: &str) -> Result<SecurityView, ClientError> {
+        self.secure(SetSecurityLevelRequest { level: level.to_owned(), lower: true, ..Default::default() }).await
     }
 
     /// Rejects unencrypted clients from now on, including recently active ones. In contrast,
@@ -257,6 +265,12 @@ impl Client {
     /// Errors: `REFUSED` if the cluster has no CA.
     pub async fn replace_authorities(&self) -> Result<SecurityView, ClientError> {
         self.secure(SetSecurityLevelRequest { new_authority: true, ..SetSecurityLevelRequest::default() }).await
+    }
+
+    /// Like [`Client::replace_authorities`], but also succeeds if the key of the current CA is lost. Clients then need the
+    /// new CA certificate.
+    pub async fn force_new_authorities(&self) -> Result<SecurityView, ClientError> {
+        self.secure(SetSecurityLevelRequest { new_authority: true, force: true, ..Default::default() }).await
     }
 
     /// Installs a certificate chain for nodes to present to clients. `chain` contains, in PEM format, the certificate
@@ -285,10 +299,8 @@ impl Client {
         .await
     }
 
-    /// Creates a token that lets one node join a cluster at level `peers`. The token is valid for one hour. Anyone who
+    /// Creates a token that lets one node join the cluster. The token is valid for one hour. Anyone who
     /// holds it can join under that node name, so it is sent only over an encrypted or local connection.
-    ///
-    /// Errors: `REFUSED` if the cluster does not require join tokens.
     pub async fn create_join_token(&self, node: &str) -> Result<String, ClientError> {
         self.run(None, |channel| {
             let request = self.signed(CreateJoinTokenRequest { node: node.to_owned() });

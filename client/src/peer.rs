@@ -152,8 +152,14 @@ pub async fn announce(address: &str, cluster_id: &str, node: &NodeName) -> Resul
 }
 
 /// Returns the control leader's view of the cluster, through the Raft port of any member.
-pub async fn look(address: &str, cluster_id: &str) -> Result<ClusterSnapshot, PeerError> {
-    let request = || GetSnapshotRequest { cluster_id: cluster_id.to_owned(), ..GetSnapshotRequest::default() };
+///
+/// Errors: `TLS_REQUIRED` unless this host may join as `node` without a token.
+pub async fn look(address: &str, cluster_id: &str, node: &NodeName) -> Result<ClusterSnapshot, PeerError> {
+    let request = || GetSnapshotRequest {
+        cluster_id: cluster_id.to_owned(),
+        joining_node: node.to_string(),
+        ..GetSnapshotRequest::default()
+    };
     let answer = ask_leader(address, |mut client| async move { client.get_snapshot(request()).await }).await?;
     ClusterSnapshot::decode(answer.snapshot)
         .map_err(|error| PeerError::Stranger { address: address.to_owned(), reason: error.to_string() })

@@ -11,9 +11,10 @@
 //! Whoever keeps connections opens new ones then, and lets the old ones finish what is under way.
 
 use parking_lot::Mutex;
-use phoenixmldb_tls::{ClientStream, Connector, TlsError};
+use phoenixmldb_tls::{ClientStream, Connector, Presented, TlsError};
 use phoenixmldb_types::{Identity, RaftId};
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
@@ -38,9 +39,51 @@ struct Current {
 static CURRENT: LazyLock<Current> =
     LazyLock::new(|| Current { rule: Mutex::default(), generation: watch::Sender::new(0), plain: Mutex::default() });
 
+/// Grows whenever open connections have to verify the certificates of their peers again.
+static REVIEWS: AtomicU64 = AtomicU64::new(0);
+
+/// Has each open connection verify its peer before it is next used. Call it regularly, because certificates expire.
+pub fn review() {
+    REVIEWS.fetch_add(1, Ordering::Release);
+}
+
+/// The node at the other end of an encrypted connection.
+pub(crate) struct VerifiedPeer {
+    host: String,
+    presented: Presented,
+    review: u64,
+}
+
+impl VerifiedPeer {
+    fn check_member(&self, rule: &Rule) -> Result<(), TlsError> {
+        match self.presented.identity() {
+            Some(Identity::Node { name, raft_id }) if rule.removed.contains(raft_id) => {
+                Err(TlsError::Distrusted(format!("{name} was removed from the cluster")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails once a new connection to this peer would.
+    pub(crate) fn check(&mut self) -> Result<(), TlsError> {
+        let review = REVIEWS.load(Ordering::Acquire);
+        if review == self.review {
+            return Ok(());
+        }
+        let rule = CURRENT.rule.lock().clone();
+        if rule.connector.as_ref().is_some_and(|connector| !connector.trusts(&self.host, &self.presented)) {
+            return Err(TlsError::Distrusted("its certificate has expired, or its CA is no longer trusted".to_owned()));
+        }
+        self.check_member(&rule)?;
+        self.review = review;
+        Ok(())
+    }
+}
+
 /// From now on new connections follow this rule. If `renews`, those that are kept are opened anew.
 pub fn set(rule: Rule, renews: bool) {
     *CURRENT.rule.lock() = rule;
+    review();
     if renews {
         CURRENT.generation.send_modify(|generation| *generation += 1);
     }
@@ -78,7 +121,7 @@ pub(crate) fn forget(addresses: &[String]) {
 
 /// What has become of a new connection.
 pub(crate) enum Attempt<S> {
-    Encrypted(Box<ClientStream<S>>),
+    Encrypted(Box<ClientStream<S>>, Box<VerifiedPeer>),
     Plain(S),
     /// The other node cannot, and a new connection without encryption is allowed.
     Again,
@@ -89,21 +132,19 @@ pub(crate) async fn encrypt<S>(address: &str, stream: S) -> Result<Attempt<S>, T
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
+    // Read before the rule, so that a change during the handshake is not missed.
+    let review = REVIEWS.load(Ordering::Acquire);
     let rule = CURRENT.rule.lock().clone();
-    let Some(connector) = rule.connector else { return Ok(Attempt::Plain(stream)) };
+    let Some(connector) = &rule.connector else { return Ok(Attempt::Plain(stream)) };
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    let encrypted = connector.connect(host, stream).await.and_then(|(stream, certificate)| {
-        match certificate.subject.map(|subject| subject.identity) {
-            Some(Identity::Node { name, raft_id }) if rule.removed.contains(&raft_id) => {
-                Err(TlsError::Distrusted(format!("{name} was removed from the cluster")))
-            }
-            _ => Ok(stream),
-        }
+    let encrypted = connector.connect(host, stream).await.and_then(|(stream, presented)| {
+        let peer = VerifiedPeer { host: host.to_owned(), presented, review };
+        peer.check_member(&rule).map(|()| Attempt::Encrypted(Box::new(stream), Box::new(peer)))
     });
     match encrypted {
-        Ok(stream) => {
+        Ok(encrypted) => {
             forget(&[address.to_owned()]);
-            Ok(Attempt::Encrypted(Box::new(stream)))
+            Ok(encrypted)
         }
         Err(error) if rule.is_required => Err(error),
         Err(error) => {
@@ -115,7 +156,7 @@ where
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
     use phoenixmldb_tls::{Acceptor, Authority, Pair, Signs, Subject, Trust, authorities_from_text, new_key};
     use phoenixmldb_types::clock::{Clock, SystemClock};
@@ -125,7 +166,7 @@ mod tests {
     const ADDRESS: &str = "node2:5433";
     const BUFFER_BYTES: usize = 1 << 16;
 
-    fn endpoints() -> (Connector, Acceptor) {
+    pub(crate) fn endpoints() -> (Connector, Acceptor) {
         let now_ms = SystemClock.wall_ms();
         let cluster = ClusterId::parse("c").unwrap();
         let authority = Authority::new(&cluster, Signs::Nodes, now_ms).unwrap();
@@ -137,16 +178,18 @@ mod tests {
         (Connector::new(Trust::Nodes(trusted), None).unwrap(), Acceptor::new(&pair, &[]).unwrap())
     }
 
-    async fn connect_with_tls(acceptor: &Acceptor) {
+    async fn connect_with_tls(acceptor: &Acceptor) -> Box<VerifiedPeer> {
         let (own, other) = duplex(BUFFER_BYTES);
         let (attempt, _accepted) = tokio::join!(encrypt(ADDRESS, own), acceptor.accept(other));
-        assert!(matches!(attempt, Ok(Attempt::Encrypted(_))));
+        let Ok(Attempt::Encrypted(_, peer)) = attempt else { panic!("the connection is not encrypted") };
+        peer
     }
 
     #[tokio::test]
-    async fn plain_connections_are_reopened_once_the_peer_accepts_tls() {
+    async fn open_connections_follow_changes_of_the_peer_and_the_rule() {
         let (connector, acceptor) = endpoints();
-        set(Rule { connector: Some(connector), ..Rule::default() }, true);
+        let trusting = Rule { connector: Some(connector), ..Rule::default() };
+        set(trusting.clone(), true);
         let mut kept = generation();
 
         let (own, without_tls) = duplex(BUFFER_BYTES);
@@ -159,8 +202,15 @@ mod tests {
         assert!(kept.has_changed().unwrap(), "the plain connection stays in use, but is no longer counted");
 
         kept.mark_unchanged();
-        connect_with_tls(&acceptor).await;
+        let mut peer = connect_with_tls(&acceptor).await;
         assert!(!kept.has_changed().unwrap(), "encrypted connections are reopened needlessly");
+
+        let removed = Rule { removed: Arc::new([RaftId(2)].into()), ..trusting.clone() };
+        let rotated = Rule { connector: Some(endpoints().0), ..Rule::default() };
+        for (rule, is_kept) in [(trusting, true), (removed, false), (rotated, false)] {
+            set(rule, false);
+            assert_eq!(peer.check().is_ok(), is_kept);
+        }
         set(Rule::default(), false);
     }
 }

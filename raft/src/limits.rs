@@ -103,6 +103,10 @@ pub const FRAMES_QUEUED_MAX: usize = 8192;
 /// host must not delay the next attempt.
 pub const CONNECT_TIMEOUT_MS: u64 = 300;
 
+/// Longest wait for the TLS handshake that follows, in milliseconds. The peer's host is alive by then, but the peer may be
+/// distant or busy, and every abandoned handshake would add to its load.
+pub const HANDSHAKE_TIMEOUT_MS: u64 = 3_000;
+
 /// Time between two keep-alive messages on an idle connection, in milliseconds: notices a host that has vanished before
 /// TCP does.
 pub const KEEP_ALIVE_MS: u64 = 2_000;

@@ -3,14 +3,14 @@
 //! While a drill cuts the network, bytes neither come nor go, and nothing says so: as on a real network whose cable is out.
 
 use crate::drill_faults::{Direction, is_cut, is_link_cut};
-use crate::encryption::{self, Attempt};
-use crate::limits::{CONNECT_TIMEOUT_MS, CUT_POLL_MS};
+use crate::encryption::{self, Attempt, VerifiedPeer};
+use crate::limits::{CONNECT_TIMEOUT_MS, CUT_POLL_MS, HANDSHAKE_TIMEOUT_MS};
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use phoenixmldb_tls::ClientStream;
 use phoenixmldb_types::boxed;
 use std::collections::BTreeSet;
-use std::io::{IoSlice, Result};
+use std::io::{ErrorKind, IoSlice, Result};
 use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -20,12 +20,12 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::time::{Sleep, sleep};
+use tokio::time::{Sleep, sleep, timeout};
 use tokio_util::either::Either;
 use tonic::transport::{Channel, Endpoint, Error, Uri};
 use tower::{Service, ServiceExt};
 
-/// Opens a connection to another node.
+/// Opens a connection to another node. The endpoint must have no connect timeout, which would include the TLS handshake.
 #[boxed]
 pub async fn connect(endpoint: &Endpoint) -> std::result::Result<Channel, Error> {
     endpoint.connect_with_connector(tower::service_fn(open)).await
@@ -38,13 +38,15 @@ pub fn connect_lazily(endpoint: &Endpoint) -> Channel {
 
 async fn open_plain(uri: Uri) -> std::result::Result<PeerStream, tower::BoxError> {
     let address = uri.authority().map(ToString::to_string).unwrap_or_default();
-    while is_cut(Direction::Outgoing) || is_link_cut(&address) {
-        // Until the caller's time for a connection is up.
-        sleep(Duration::from_millis(CUT_POLL_MS)).await;
-    }
-    let mut connector = HttpConnector::new();
-    connector.set_nodelay(true);
-    let stream = connector.ready().await?.call(uri).await?.into_inner();
+    let connect = async {
+        while is_cut(Direction::Outgoing) || is_link_cut(&address) {
+            sleep(Duration::from_millis(CUT_POLL_MS)).await;
+        }
+        let mut connector = HttpConnector::new();
+        connector.set_nodelay(true);
+        connector.ready().await?.call(uri).await
+    };
+    let stream = timeout(Duration::from_millis(CONNECT_TIMEOUT_MS), connect).await??.into_inner();
     Ok(PeerStream { address, ..PeerStream::new(stream, Some(Direction::Outgoing)) })
 }
 
@@ -53,8 +55,12 @@ type Opened = TokioIo<Either<Box<ClientStream<PeerStream>>, PeerStream>>;
 async fn open(uri: Uri) -> std::result::Result<Opened, tower::BoxError> {
     let address = uri.authority().map(ToString::to_string).unwrap_or_default();
     let stream = open_plain(uri.clone()).await?;
-    let opened = match encryption::encrypt(&address, stream).await? {
-        Attempt::Encrypted(stream) => Either::Left(stream),
+    let handshake = timeout(Duration::from_millis(HANDSHAKE_TIMEOUT_MS), encryption::encrypt(&address, stream));
+    let opened = match handshake.await?? {
+        Attempt::Encrypted(mut stream, peer) => {
+            stream.get_mut().0.peer = Some(peer);
+            Either::Left(stream)
+        }
         Attempt::Plain(stream) => Either::Right(stream),
         // The other node has taken the first bytes for a broken request, and has closed the connection.
         Attempt::Again => Either::Right(open_plain(uri).await?),
@@ -67,9 +73,9 @@ async fn is_plain(address: &str) -> bool {
     let look = async {
         let uri = Uri::builder().scheme("http").authority(address).path_and_query("/").build().ok()?;
         let stream = open_plain(uri).await.ok()?;
-        Some(!matches!(encryption::encrypt(address, stream).await, Ok(Attempt::Encrypted(_))))
+        Some(!matches!(encryption::encrypt(address, stream).await, Ok(Attempt::Encrypted(..))))
     };
-    let found = tokio::time::timeout(Duration::from_millis(CONNECT_TIMEOUT_MS), look).await;
+    let found = timeout(Duration::from_millis(HANDSHAKE_TIMEOUT_MS), look).await;
     found.ok().flatten().unwrap_or(false)
 }
 
@@ -106,13 +112,15 @@ pub struct PeerStream {
     /// Until it is looked again whether the network is still cut.
     pause: Option<Pin<Box<Sleep>>>,
     has_moved: Arc<AtomicBool>,
+    /// Set if this node has opened the connection and encrypted it.
+    peer: Option<Box<VerifiedPeer>>,
 }
 
 impl PeerStream {
     /// Without a direction it is never cut.
     #[must_use]
     pub fn new(stream: TcpStream, direction: Option<Direction>) -> Self {
-        Self { stream, direction, address: String::new(), pause: None, has_moved: Arc::default() }
+        Self { stream, direction, address: String::new(), pause: None, has_moved: Arc::default(), peer: None }
     }
 
     /// Once `has_moved` is set, the runtime that next uses the connection takes over its events.
@@ -121,8 +129,11 @@ impl PeerStream {
         Self { has_moved, ..self }
     }
 
-    /// The socket, unless the network is cut.
-    fn poll_socket(&mut self, cx: &mut Context<'_>) -> Poll<Pin<&mut TcpStream>> {
+    /// The socket, unless the network is cut. Fails if the peer is no longer trusted.
+    fn poll_socket(&mut self, cx: &mut Context<'_>) -> Poll<Result<Pin<&mut TcpStream>>> {
+        if let Some(peer) = &mut self.peer {
+            peer.check().map_err(|error| std::io::Error::new(ErrorKind::ConnectionAborted, error))?;
+        }
         // Without a spare descriptor, the events keep coming through the first runtime.
         if self.has_moved.load(Ordering::Relaxed)
             && self.has_moved.swap(false, Ordering::Relaxed)
@@ -131,7 +142,7 @@ impl PeerStream {
         {
             self.stream = moved;
         }
-        if self.is_cut(cx) { Poll::Pending } else { Poll::Ready(Pin::new(&mut self.stream)) }
+        if self.is_cut(cx) { Poll::Pending } else { Poll::Ready(Ok(Pin::new(&mut self.stream))) }
     }
 
     fn is_cut(&mut self, cx: &mut Context<'_>) -> bool {
@@ -148,17 +159,17 @@ impl PeerStream {
 
 impl AsyncRead for PeerStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
-        ready!(self.poll_socket(cx)).poll_read(cx, buffer)
+        ready!(self.poll_socket(cx))?.poll_read(cx, buffer)
     }
 }
 
 impl AsyncWrite for PeerStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
-        ready!(self.poll_socket(cx)).poll_write(cx, bytes)
+        ready!(self.poll_socket(cx))?.poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(mut self: Pin<&mut Self>, cx: &mut Context<'_>, all: &[IoSlice<'_>]) -> Poll<Result<usize>> {
-        ready!(self.poll_socket(cx)).poll_write_vectored(cx, all)
+        ready!(self.poll_socket(cx))?.poll_write_vectored(cx, all)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -180,7 +191,22 @@ mod tests {
     use crate::drill_faults;
     use phoenixmldb_types::drill::Faults;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    use tokio::time::timeout;
+
+    #[tokio::test]
+    async fn a_handshake_may_take_longer_than_a_connection() {
+        let (connector, acceptor) = encryption::tests::endpoints();
+        encryption::set(encryption::Rule { connector: Some(connector), is_required: true, ..Default::default() }, true);
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let uri = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
+        let slow_peer = async {
+            let (stream, _) = listener.accept().await.unwrap();
+            sleep(Duration::from_millis(2 * CONNECT_TIMEOUT_MS)).await;
+            acceptor.accept(stream).await
+        };
+        let (opened, _accepted) = tokio::join!(open(uri), slow_peer);
+        assert!(matches!(opened.unwrap().inner(), Either::Left(_)));
+        encryption::set(encryption::Rule::default(), false);
+    }
 
     #[tokio::test]
     async fn nothing_passes_while_the_network_is_cut() {

@@ -13,8 +13,8 @@ use crate::addresses::Addresses;
 use crate::encryption;
 use crate::groups::Groups;
 use crate::limits::{
-    BATCH_BYTES_MAX, CONNECT_TIMEOUT_MS, FRAME_BYTES_MAX, FRAMES_QUEUED_MAX, KEEP_ALIVE_MS, KEEP_ALIVE_TIMEOUT_MS,
-    SNAPSHOT_IDLE_MS_MAX, SNAPSHOT_INSTALL_MS_MAX,
+    BATCH_BYTES_MAX, CONNECT_TIMEOUT_MS, FRAME_BYTES_MAX, FRAMES_QUEUED_MAX, HANDSHAKE_TIMEOUT_MS, KEEP_ALIVE_MS,
+    KEEP_ALIVE_TIMEOUT_MS, SNAPSHOT_IDLE_MS_MAX, SNAPSHOT_INSTALL_MS_MAX,
 };
 use crate::machine::blocking;
 use crate::meter::PeerTraffic;
@@ -123,7 +123,6 @@ fn endpoint(peer: &Peer) -> Result<Endpoint, TransportError> {
         TransportError::Unreachable { peer: peer.to_string(), reason: format!("invalid address: {error}") }
     })?;
     Ok(endpoint
-        .connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS))
         .http2_keep_alive_interval(Duration::from_millis(KEEP_ALIVE_MS))
         .keep_alive_timeout(Duration::from_millis(KEEP_ALIVE_TIMEOUT_MS))
         .keep_alive_while_idle(true)
@@ -180,7 +179,7 @@ impl Pump {
     async fn connect(&self) -> Result<Connection, String> {
         let (to, encryption) = (self.addresses.now(&self.peer), encryption::generation());
         let endpoint = endpoint(&to).map_err(|error| error.to_string())?;
-        let limit = Duration::from_millis(CONNECT_TIMEOUT_MS * 2);
+        let limit = Duration::from_millis(CONNECT_TIMEOUT_MS + HANDSHAKE_TIMEOUT_MS);
         let connect = async {
             let channel = connect(&endpoint).await.map_err(|error| error.to_string())?;
             let (outgoing, receiver) = mpsc::channel(1);

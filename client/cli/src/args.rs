@@ -130,6 +130,7 @@ pub const COMMANDS: &[Row] = &[
     row::<role::Role>("role", &["SetRole", "RemoveRole", "ListRoles"]),
     row::<key::Key>("key", &["CreateKey", "CreateCertificate", "RemoveKey", "ListKeys"]),
     row::<secure::Secure>("secure", &["GetSecurity", "GetNodeMetrics", "SetSecurityLevel", "RequireLogin", "WhoAmI"]),
+    row::<allow::Allow>("allow", &["AllowHosts", "GetSecurity", "GetCluster", "WhoAmI"]),
     row::<token::Token>("token", &["CreateJoinToken"]),
     row::<audit::Audit>("audit", &[]),
     row::<context::Context>("context", &[]),
@@ -193,7 +194,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
         ],
     ),
     ("Backup", &["backup", "restore", "restore-node"]),
-    ("Security", &["secure", "login", "logout", "whoami", "passwd", "user", "role", "key", "token", "audit"]),
+    ("Security", &["secure", "allow", "login", "logout", "whoami", "passwd", "user", "role", "key", "token", "audit"]),
     ("Tools", &["dashboard", "demo", "drill", "context", "completion", "exit-codes"]),
 ];
 

@@ -12,7 +12,7 @@ use phoenixmldb_proto::internal::{RecallRequest, RecallResponse};
 use phoenixmldb_proto::states::NodeStatus;
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::intent::{AWAITS_JOIN, IDENTITY_LOST, STARTED_EMPTY};
-use phoenixmldb_types::{MapNode, NodeName, SecurityLevel};
+use phoenixmldb_types::{MapNode, NodeName};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -75,7 +75,7 @@ impl Absentees {
                 zone: absentee.member.zone.clone(),
                 leader_address: leader.node.peer_address.clone(),
                 is_replaced: absentee.is_replaced,
-                needs_token: state.security.level >= SecurityLevel::Peers,
+                needs_token: state.security.needs_join_token(),
             },
         };
         self.0.iter().map(recall).collect()

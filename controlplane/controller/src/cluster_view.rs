@@ -129,8 +129,7 @@ pub fn snapshot(
             })
             .collect(),
         security: security(state.security.level, &state.access),
-        security_details: (!state.security.is_default() || !state.access.is_open())
-            .then(|| crate::security_view::view(state, heartbeats, viewpoint.now)),
+        security_details: Some(crate::security_view::view(state, heartbeats, viewpoint.now)),
         oldest_member_since_ms: state.nodes.values().map(|record| record.since_ms).min().unwrap_or(0),
         upgrade: Some(crate::upgrade::view(state, heartbeats)),
         // The control leader adds these: they depend on moves that have failed.

@@ -29,7 +29,7 @@ use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup, StateFault, Ticker};
 use phoenixmldb_state::{Balancing, ClusterState, Command, Finding, Outcome, Refusal};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::intent::{DISK_ABANDONED, IDENTITY_LOST};
-use phoenixmldb_types::{Code, GroupId, MapNode, NodeName, RaftId, Settings, ShardId, boxed};
+use phoenixmldb_types::{ClusterId, Code, GroupId, MapNode, NodeName, RaftId, Settings, ShardId, boxed};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -46,7 +46,12 @@ pub struct ControllerConfig {
     pub settings: Settings,
     pub clock: Arc<dyn Clock>,
     pub dialer: Arc<dyn Dialer>,
+    /// `None` in the simulation, which has no TLS. The cluster then stays unprotected.
+    pub first_authorities: Option<FirstAuthorities>,
 }
+
+/// Returns the certificates of a cluster's first CAs, for nodes and for users, once their keys are on this disk.
+pub type FirstAuthorities = Arc<dyn Fn(&ClusterId, u64) -> Result<(String, String), PublicError> + Send + Sync>;
 
 pub struct Controller {
     /// The name of this node.
@@ -69,6 +74,7 @@ pub struct Controller {
     pub(crate) settings: Settings,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) dialer: Arc<dyn Dialer>,
+    pub(crate) first_authorities: Option<FirstAuthorities>,
     /// Held from reading the settings until others have replaced them, so that no change is lost beside another.
     pub(crate) settings_change: tokio::sync::Mutex<()>,
 }
@@ -116,6 +122,7 @@ impl Controller {
             settings: settings.clone(),
             clock: clock.clone(),
             dialer: dialer.clone(),
+            first_authorities: config.first_authorities.clone(),
             settings_change,
         }))
     }
@@ -327,6 +334,7 @@ impl Controller {
         }
         crate::cluster_view::note_leader_changes(&mut cluster);
         cluster.problems.extend(self.failed_moves.lock().problems());
+        cluster.problems.extend(self.tls_problem(&state, &self.heartbeats.lock(), viewpoint.now));
         cluster.problems.extend(self.ask_splitter(&state, |splitter| splitter.problems(self.now_ms())));
         self.absentees.lock().annotate(&mut cluster.nodes);
         let is_gone = |name: &NodeName| {
@@ -389,7 +397,9 @@ impl Controller {
         let missing =
             self.membership.voters.iter().filter(|voter| voter.data && !state.nodes.contains_key(&voter.name));
         let missing: Vec<&str> = missing.map(|voter| voter.name.as_str()).collect();
-        if missing.is_empty() {
+        if missing.is_empty() && there >= (expected as usize).max(1) && self.awaits_mutual_tls(state) {
+            format!("forming, {there}/{expected}, waiting for the nodes to obtain certificates")
+        } else if missing.is_empty() {
             let more = (expected as usize).saturating_sub(there);
             format!(
                 "forming, {there}/{expected}, waiting for {more} more data node{}",
@@ -478,6 +488,7 @@ mod tests {
             settings,
             clock: Arc::new(SystemClock),
             dialer: Arc::new(TcpDialer::default()),
+            first_authorities: None,
         };
         let controller = Controller::start(&config).await.unwrap();
         controller.group.wait_leader(Duration::from_secs(10)).await.unwrap();

@@ -51,7 +51,10 @@ impl Controller {
             let help = "upgrade, start or remove these nodes; see: phoenixmldb-cluster members -o wide";
             return Err(PublicError::new(Code::Refused, message).help(help));
         }
-        self.propose_and_publish(&Command::raise_generation(GENERATION, self.now_ms())).await?;
+        self.propose(&Command::raise_generation(GENERATION, self.now_ms())).await?;
+        self.list_trusted_hosts().await?;
+        let version = self.state.borrow().version;
+        self.wait_until_known(version).await;
         Ok(true)
     }
 }

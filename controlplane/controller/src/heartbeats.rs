@@ -9,6 +9,7 @@ use phoenixmldb_proto::internal::{ElectionReport, GroupReport, Incident, LinkFau
 use phoenixmldb_proto::states::NodeStatus;
 use phoenixmldb_raft::Election;
 use phoenixmldb_state::ClusterState;
+use phoenixmldb_types::Network;
 use phoenixmldb_types::limits::IDENTIFIER_BYTES_MAX;
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{Epoch, GroupId, NodeName, RaftId, Settings};
@@ -46,6 +47,8 @@ pub struct Heartbeat {
     pub plain_clients: Vec<String>,
     /// The same for clients without a login, in a cluster that has users.
     pub anonymous_clients: Vec<String>,
+    /// What the first list of trusted hosts should contain.
+    pub proposed_hosts: Vec<Network>,
     /// The latest calls that the node has refused because of their caller.
     pub refusals: Vec<RefusedCall>,
     /// The first corruption that the node found on its disk. Empty: none.

@@ -4,7 +4,7 @@
 use crate::controller::Controller;
 use crate::heartbeats::{Health, election_report};
 use crate::limits::{DOWN_AFTER_MS, DUTY_INTERVAL_MS, FOLLOWER_CHECK_INTERVAL_MS};
-use crate::problems::{Observations, is_due_as_event, problems, why_down};
+use crate::problems::{Observations, is_due_as_event, problem, problems, why_down};
 use crate::splits::Splitter;
 use crate::trends::Trends;
 use phoenixmldb_placement::{PlacementNode, clock_voters, place};
@@ -12,7 +12,7 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::Problem;
 use phoenixmldb_proto::internal::ElectionReport;
 use phoenixmldb_state::{ClusterState, Command, LeaderChange, Level, NodeState};
-use phoenixmldb_types::{Code, GroupId, NodeName, RaftId};
+use phoenixmldb_types::{Code, GENERATION, GroupId, NodeName, RaftId};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -24,7 +24,14 @@ impl Controller {
 
     async fn lead(&self) {
         let mut led: Option<u64> = None;
+        let is_upgrading = |state: &ClusterState| state.identity.is_some() && state.cluster_generation() < GENERATION;
+        let mut has_earlier_entries = is_upgrading(&self.state.borrow());
         loop {
+            // The entries of an earlier release can name documents, and no purge reaches this log.
+            if has_earlier_entries && !is_upgrading(&self.state.borrow()) {
+                has_earlier_entries = false;
+                self.group.release_committed();
+            }
             let Some(token) = self.group.leadership() else {
                 led = None;
                 self.group.changed(self.ticker.next(FOLLOWER_CHECK_INTERVAL_MS) - Instant::now()).await;
@@ -59,13 +66,24 @@ impl Controller {
             return Ok(());
         }
         // Before everything else, because proposals may have to wait for a majority.
-        let found = self.find_problems(&state, now_ms);
+        let mut found = self.find_problems(&state, now_ms);
         let nodes: Vec<PlacementNode> = state.data_nodes().map(PlacementNode::from).collect();
         let expected = self.expected_data_nodes(&state) as usize;
         let may_place = !state.shards.is_formed() && nodes.len() >= expected.max(1) && !self.awaits_releases(&state);
         // Before the shards are placed, or a new cluster would reject its newest features during its first moments.
         self.raise_generation(&state, may_place).await?;
-        if may_place {
+        // A failure, such as a disk that cannot hold the CA keys, must not hold up the other duties of a running cluster.
+        let is_secured = self.secure_nodes().await.unwrap_or_else(|error| {
+            if error.code == Code::Internal {
+                let (text, next) =
+                    (format!("cannot set up mutual TLS: {}", error.message), format!("check the disk of {}", self.own));
+                found.push(problem("disk", "error", "security", text, next));
+            }
+            false
+        });
+        // The data nodes propose hosts too, so a new cluster waits for them.
+        let has_hosts = (may_place || state.shards.is_formed()) && self.list_trusted_hosts().await?;
+        if may_place && is_secured && has_hosts {
             let settings = &state.settings;
             let shards = place(settings.shard_count, settings.replication_factor, &nodes)
                 .map_err(|error| PublicError::new(Code::Forming, error.to_string()))?;
@@ -155,6 +173,7 @@ impl Controller {
         trends.update(state, &heartbeats, &self.group.status(), now, now_ms);
         let mut found = problems(&Observations { state, heartbeats: &heartbeats, trends: &trends, now });
         found.extend(self.failed_moves.lock().problems());
+        found.extend(self.tls_problem(state, &heartbeats, now));
         found.extend(Splitter { state, heartbeats: &heartbeats, now }.problems(self.now_ms()));
         found
     }

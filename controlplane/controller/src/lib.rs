@@ -96,6 +96,7 @@ mod renames;
 mod request_rates;
 mod requests;
 mod restores;
+mod secure_defaults;
 mod security;
 mod security_view;
 pub mod service;

@@ -35,7 +35,6 @@ fn endpoint(address: &str) -> Result<Endpoint, PublicError> {
         .map_err(|error| PublicError::new(Code::InvalidArgument, format!("{address}: {error}")))?;
     // Keep-alive pings soon reveal a node that hangs, while one that is working may take its time to answer.
     Ok(endpoint
-        .connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS))
         .tcp_nodelay(true)
         .http2_keep_alive_interval(Duration::from_millis(CALL_TIMEOUT_MS))
         .keep_alive_timeout(Duration::from_millis(CALL_TIMEOUT_MS)))
@@ -54,6 +53,19 @@ impl Dialer for TcpDialer {
     }
 
     fn plain_channel(&self, address: &str) -> Result<PeerChannel, PublicError> {
-        Ok(endpoint(address)?.connect_lazy().into())
+        PlainDialer.plain_channel(address)
+    }
+}
+
+/// Never uses TLS. A node whose certificate has expired cannot complete a handshake, and requests a new one this way.
+pub struct PlainDialer;
+
+impl Dialer for PlainDialer {
+    fn channel(&self, address: &str) -> Result<PeerChannel, PublicError> {
+        self.plain_channel(address)
+    }
+
+    fn plain_channel(&self, address: &str) -> Result<PeerChannel, PublicError> {
+        Ok(endpoint(address)?.connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS)).connect_lazy().into())
     }
 }

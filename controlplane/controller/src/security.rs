@@ -4,9 +4,17 @@ use crate::controller::Controller;
 use crate::security_view::view;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{NodeCertificate, SecurityView};
-use phoenixmldb_state::{ClusterState, Command};
-use phoenixmldb_types::{Code, SecurityLevel, boxed};
+use phoenixmldb_state::{ClusterState, Command, NodeSecurityStep};
+use phoenixmldb_types::{Code, Feature, SecurityLevel, boxed};
 use std::collections::BTreeSet;
+
+fn check_encryption_level(level: SecurityLevel) -> Result<(), PublicError> {
+    if level == SecurityLevel::Login {
+        let message = "client authentication is configured separately from the encryption level";
+        return Err(PublicError::new(Code::InvalidArgument, message).help("phoenixmldb-cluster secure login"));
+    }
+    Ok(())
+}
 
 impl Controller {
     fn certificates(&self, state: &ClusterState) -> Vec<NodeCertificate> {
@@ -55,14 +63,30 @@ impl Controller {
         Ok(SecurityView { authorities: state.security.node_authorities.concat(), ..view })
     }
 
-    /// Closes the cluster, or opens it again. Error: nodes would be shut out, or clients, and `force` is not set.
+    /// Lowers the level. Nodes keep their mutual TLS, so a step below it only lets named nodes join without a token again.
     #[boxed]
-    pub async fn set_security_level(&self, level: SecurityLevel, force: bool) -> Result<(), PublicError> {
+    pub async fn lower_security_level(&self, level: SecurityLevel) -> Result<(), PublicError> {
+        check_encryption_level(level)?;
+        self.confirm_leader().await?;
+        let (state, now_ms) = (self.state.borrow().clone(), self.clock.wall_ms());
+        let command = match level {
+            _ if level >= state.security.level => return Ok(()),
+            SecurityLevel::Tls if state.supports(Feature::SecureDefaults) => {
+                Command::SecureNodes { step: NodeSecurityStep::AdmitNamedNodes, now_ms }
+            }
+            level => Command::SetSecurityLevel { level, now_ms },
+        };
+        self.propose_and_publish(&command).await.map(drop)
+    }
+
+    /// Raises the level, and never lowers it. Error: nodes would be locked out, or clients, and `force` is not set.
+    #[boxed]
+    pub async fn raise_security_level(&self, level: SecurityLevel, force: bool) -> Result<(), PublicError> {
+        check_encryption_level(level)?;
         self.confirm_leader().await?;
         let state = self.state.borrow().clone();
-        if level == SecurityLevel::Login {
-            let message = "client authentication is configured separately from the encryption level";
-            return Err(PublicError::new(Code::InvalidArgument, message).help("phoenixmldb-cluster secure login"));
+        if level < state.security.level {
+            return Ok(());
         }
         if level >= SecurityLevel::Peers && state.security.level < SecurityLevel::Peers {
             self.wait_for_heartbeats().await;
@@ -80,7 +104,6 @@ impl Controller {
                 ));
             }
         }
-        self.propose(&Command::SetSecurityLevel { level, now_ms: self.clock.wall_ms() }).await?;
-        Ok(())
+        self.propose_and_publish(&Command::SetSecurityLevel { level, now_ms: self.clock.wall_ms() }).await.map(drop)
     }
 }

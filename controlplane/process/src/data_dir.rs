@@ -47,8 +47,7 @@ pub struct Identity {
     pub node_id: NodeName,
     /// Random. A wiped disk gets another one.
     pub raft_id: RaftId,
-    /// As long as nothing protects the ports, they answer private networks only. Folders of older releases stay as open as they
-    /// were.
+    /// Without it, release 0.6.0 serves public addresses too. It must survive a held upgrade, which can be rolled back.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub answers_near_only: bool,
     /// The cluster generation that the node has seen. Its logs and data may use the features of that generation.
@@ -233,10 +232,7 @@ mod tests {
         assert!(message.contains("belongs to node1"), "{message}");
         drop(open);
         assert_eq!(DataDir::open(&path).unwrap().identity(&name("node1")).unwrap(), first);
-        assert!(first.answers_near_only);
-        let older = r#"{"format":1,"nodeId":"node1","raftId":7}"#;
-        std::fs::write(path.join("node.json"), older).unwrap();
-        assert!(!DataDir::open(&path).unwrap().identity(&name("node1")).unwrap().answers_near_only);
+        assert!(first.answers_near_only, "a rollback must not open the node");
     }
 
     /// Earlier releases call `flock`, which the standard library does not guarantee to keep using.

@@ -125,6 +125,7 @@ impl Process {
             return Ok(());
         }
         self.prepared = true;
+        self.security.members.add(self.config.peers.iter().chain(&self.config.bootstrap));
         self.readiness.clear_refused();
         let mut own = self.greeting_state.lock();
         own.cluster_id.clone_from(&self.config.cluster_id);
@@ -183,6 +184,9 @@ impl Process {
     /// Adds the cluster to the greeting of this node and to its responses to clients, so that others learn of it.
     fn publish_membership(&self, membership: &Membership) {
         self.client_port.set_incarnation(&membership.incarnation);
+        if !self.has_formed() {
+            self.security.members.add(membership.voters.iter().map(|voter| &voter.peer_address));
+        }
         let mut own = self.greeting_state.lock();
         own.cluster_id = Some(membership.cluster_id.clone());
         own.incarnation = Some(membership.incarnation.clone());

@@ -21,7 +21,12 @@ pub(crate) struct Unanswered {
 
 /// Greets an address once.
 pub(crate) async fn hello(address: &str, greeting: Greeting) -> Result<Greeting, Unanswered> {
-    let channel = TcpDialer::default().channel(address).map_err(|error| Unanswered { is_reachable: false, error })?;
+    hello_with(&TcpDialer::default(), address, greeting).await
+}
+
+/// Greets an address once, over a connection from `dialer`.
+pub(crate) async fn hello_with(dialer: &dyn Dialer, address: &str, greeting: Greeting) -> Result<Greeting, Unanswered> {
+    let channel = dialer.channel(address).map_err(|error| Unanswered { is_reachable: false, error })?;
     let mut client = ControlServiceClient::new(channel);
     let limit = Duration::from_millis(CALL_TIMEOUT_MS);
     match tokio::time::timeout(limit, client.hello(greeting)).await {

@@ -307,3 +307,26 @@ pub const CONFIGURED_THREADS_MAX: usize = 1_024;
 
 /// Smallest cache that the configuration may ask for, in bytes: a lower figure has probably lost its unit.
 pub const CACHE_BYTES_MIN: u64 = 1 << 20;
+
+/// How often the addresses of the members are looked up, in milliseconds: a host that has taken over the former address of
+/// a member is trusted for this long at most.
+pub(crate) const MEMBER_LOOKUP_INTERVAL_MS: u64 = 30_000;
+
+/// The same while a name does not resolve, and the shortest time between two lookups that requests cause, in milliseconds.
+pub(crate) const MEMBER_LOOKUP_INTERVAL_MS_MIN: u64 = 1_000;
+
+/// Longest wait for the address of a member, in milliseconds: the default timeout of a resolver for one name server.
+pub(crate) const MEMBER_LOOKUP_MS_MAX: u64 = 5_000;
+
+/// How long a member keeps its addresses while its name does not resolve, in milliseconds. It bridges the restart of a name
+/// server, and is short because the address of a stopped container goes to the next one.
+pub(crate) const MEMBER_ADDRESS_KEPT_MS: u64 = 120_000;
+
+/// Longest time that a call waits for a name server, in milliseconds. It must end before a joining node gives up its call.
+pub(crate) const CALLER_LOOKUP_MS_MAX: u64 = 400;
+
+/// Most lookups for joining nodes at a time. Each occupies a thread until the name server answers.
+pub(crate) const JOIN_LOOKUPS_MAX: usize = 4;
+
+/// Most anonymous hosts that a node records during an upgrade. Deployments with more need a network in `--trusted-hosts`.
+pub(crate) const SEEN_HOSTS_MAX: usize = 1_024;

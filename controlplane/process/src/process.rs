@@ -6,7 +6,7 @@
 //! ```
 
 use crate::catch_up;
-use crate::config::{Given, OpenTo, Origin, ProcessConfig, check_settings};
+use crate::config::{Given, Origin, ProcessConfig, check_settings};
 use crate::corruption::Corruption;
 use crate::data_dir::{DataDir, new_boot_id};
 use crate::descriptors::Descriptors;
@@ -39,6 +39,7 @@ use crate::security::certificate_files::CertificateFiles;
 use crate::security::follow::Follower;
 use crate::security::given_users;
 use crate::security::node_security::NodeSecurity;
+use crate::security::proposed_hosts::ProposedHosts;
 use crate::security::secure_with::SecureWith;
 use crate::security::signer::Signer;
 use crate::security::user_reset;
@@ -53,7 +54,7 @@ use phoenixmldb_controller::link::{
     ClientConfig, ControlClient, Link, LinkConfig, OwnController, follow_settings, tuning, votes,
 };
 use phoenixmldb_controller::membership::{Member, Membership};
-use phoenixmldb_controller::peers::TcpDialer;
+use phoenixmldb_controller::peers::{Dialer, PlainDialer, TcpDialer};
 use phoenixmldb_controller::service::ControlRpc;
 use phoenixmldb_controller::state_file::DiskFile;
 use phoenixmldb_proto::admin::access_service_server::AccessServiceServer;
@@ -66,7 +67,7 @@ use phoenixmldb_raft::{
 use phoenixmldb_tls::TlsError;
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use phoenixmldb_types::drill::DRILL_FILE;
-use phoenixmldb_types::{CallId, ClusterMap, GroupId, Settings, boxed};
+use phoenixmldb_types::{CallId, ClusterMap, GroupId, Settings, boxed, shell};
 use rustix::fs::Mode;
 use rustix::process::umask;
 use std::sync::{Arc, OnceLock, Weak};
@@ -115,7 +116,9 @@ pub struct Process {
     /// The same clock as in `config`.
     clock: Arc<ClusterClock>,
     shutdown_deadline: OnceLock<Instant>,
-    security: Arc<NodeSecurity>,
+    pub(crate) security: Arc<NodeSecurity>,
+    proposed_hosts: Arc<ProposedHosts>,
+    signer: Signer,
     secure_with: Option<SecureWith>,
     service_manager: ServiceManager,
     /// The node knows which cluster to join or to form, from its configuration or from `init` or `join`.
@@ -172,36 +175,30 @@ impl Process {
         let (at, raft) = ((config.raft_bind.as_str(), config.raft_port), &config.raft_runtime);
         let peer_port = Port::open(Users::Nodes, at, greetings, descriptors.for_peers(0), raft).await?;
         let ports = (client_port.encryption(), peer_port.encryption());
-        let answers_near_only = match config.tls.open_to {
-            Some(open_to) => open_to == OpenTo::Near,
-            None => identity.answers_near_only,
-        };
-        let protects = (config.tls.is_required, answers_near_only);
         let saved_map = SavedMap::read(&dir, &identity)?;
         let saved = saved_map.get();
-        let security =
-            NodeSecurity::open(dir.path(), saved, protects, ports.0, ports.1, clock.clone()).map_err(own_tls_error)?;
+        let security = NodeSecurity::open(dir.path(), saved, config.tls.is_required, ports.0, ports.1, clock.clone())
+            .map_err(own_tls_error)?;
+        if !saved.is_some_and(|map| map.shards.is_formed()) {
+            security.members.add(config.peers.iter().chain(&config.bootstrap));
+        }
+        tokio::spawn(security.members.clone().keep_fresh());
+        let proposed_hosts =
+            Arc::new(ProposedHosts::open(dir.clone(), &identity, config.callers.trusted_hosts.clone(), saved));
         let secure_with = match &config.callers.secure_with {
             Some(file) => SecureWith::prepare(file, dir.path(), saved)?,
             None => None,
         };
-        let requires_login = config.callers.require_auth
-            || config.access.is_some()
-            || saved.is_some_and(|map| map.access.requires_login);
         let service_manager = ServiceManager::default();
         follow_credential_files(&config, &security, &service_manager).map_err(StartError::Tls)?;
         let found = advertised(&config, client_port.address().port(), peer_port.address().port())?;
         tracing::info!("listening on {} for clients, and on {} for other nodes", found.client, found.peer);
         if dir.is_open_to_all() {
-            tracing::warn!("{0} is readable by every user of this machine; run: chmod 700 {0}", dir.path().display());
+            let word = shell::path(dir.path());
+            tracing::warn!("{} is readable by every user of this machine; run: chmod 700 {word}", dir.path().display());
         }
         let ports = [&client_port, &peer_port];
         if ports.into_iter().any(|port| !is_loopback(&port.address().to_string())) {
-            let lacks = security.lacks(requires_login).join(", ");
-            if !lacks.is_empty() && secure_with.is_none() {
-                let answers = if answers_near_only { "private networks" } else { "all networks" };
-                tracing::warn!("open to {answers}: {lacks}; to secure the cluster: phoenixmldb-cluster secure");
-            }
             if config.callers.allow_plain_passwords {
                 tracing::warn!(
                     "passwords are accepted without TLS and can be intercepted on the network: \
@@ -212,6 +209,8 @@ impl Process {
                 let peer = &found.peer;
                 tracing::warn!("other nodes cannot reach this node at the loopback address {peer}: set --advertise");
             }
+        } else if config.alone {
+            tracing::info!("only clients on this host can connect; to listen on all interfaces, add: --bind ::");
         }
         // A list that has only this node stays as it is: unlike an empty list it does not form a cluster.
         if config.peers.iter().any(|peer| *peer != found.peer) {
@@ -228,6 +227,8 @@ impl Process {
         Ok(Self {
             config,
             corruption: Arc::new(Corruption::load(dir.clone())),
+            signer: Signer::new(dir.path()),
+            proposed_hosts,
             dir,
             saved_map,
             has_control_log: OnceLock::new(),
@@ -247,6 +248,11 @@ impl Process {
             service_manager,
             prepared,
         })
+    }
+
+    /// Whether the cluster had placed its shards before this process started.
+    pub(crate) fn has_formed(&self) -> bool {
+        self.saved_map.get().is_some_and(|map| map.shards.is_formed())
     }
 
     /// This node, as others know it.
@@ -345,7 +351,9 @@ impl Process {
         if self.config.settings.expect_data_nodes > 0 {
             settings.expect_data_nodes = self.config.settings.expect_data_nodes;
         }
+        let signer = self.signer.clone();
         let config = ControllerConfig {
+            first_authorities: Some(Arc::new(move |cluster, now_ms| signer.first(cluster, now_ms))),
             own: self.own.name.clone(),
             disk: self.own.raft_id,
             file: Arc::new(DiskFile::in_directory(self.dir.path())),
@@ -365,12 +373,16 @@ impl Process {
     }
 
     pub(crate) fn control_client(&self, membership: &Membership, votes: bool) -> ControlClient {
+        self.control_client_with(membership, votes, Arc::new(TcpDialer::default()))
+    }
+
+    fn control_client_with(&self, membership: &Membership, votes: bool, dialer: Arc<dyn Dialer>) -> ControlClient {
         let own = votes.then_some(&self.own.peer_address);
         ControlClient::new(ClientConfig {
             membership,
             own: self.own.raft_id,
             given: own.into_iter().chain(&self.config.bootstrap).chain(&self.config.peers).cloned().collect(),
-            dialer: Arc::new(TcpDialer::default()),
+            dialer,
             new_call_id: Box::new(|| CallId(uuid::Uuid::new_v4().as_u128())),
         })
     }
@@ -417,6 +429,7 @@ impl Process {
             shortages: Shortages::new(self.descriptors, self.peer_port.connections_max()),
             readiness: self.readiness.clone(),
             security: self.security.clone(),
+            proposed_hosts: self.proposed_hosts.clone(),
             corruption: self.corruption(),
             given: self.config.given.clone(),
             holds_generation: self.config.holds_generation,
@@ -440,20 +453,23 @@ impl Process {
         if let Some(secure_with) = self.secure_with.clone() {
             secure_with.start(membership, link.clone(), self.readiness.clone());
         }
-        let signer = Signer::new(self.dir.path());
+        let signer = self.signer.clone();
         let follower = Follower {
             own: (self.own.name.clone(), self.own.raft_id),
             names: self.config.tls.names.clone(),
             security: self.security.clone(),
             signer: signer.clone(),
-            client: link.client().clone(),
+            link: link.clone(),
+            plain_client: Arc::new(self.control_client_with(membership, false, Arc::new(PlainDialer))),
+            readiness: self.readiness.clone(),
             greeting: self.greeting_state.clone(),
             clock: self.clock.clone(),
         };
         let incidents = groups.incidents();
         tokio::spawn(incidents.supervise("certificates", link.map(), move |map| follower.clone().run(map)));
         let identity = NodeIdentity::forming(self.greeting_state.clone(), self.rejections.clone());
-        ControlRpc::new(Arc::new(identity.of_member(signer, link.map())), controller, link.clone()).add_to(&mut peer);
+        let identity = identity.of_member(signer, self.security.members.clone(), link.map());
+        ControlRpc::new(Arc::new(identity), controller, link.clone()).add_to(&mut peer);
         let relayed_metrics = MetricsRpc::new(self.own.raft_id, &self.config.shown);
         peer.add_service(relayed_metrics.service());
         (data_role.add_peer_services)(&mut peer);
@@ -472,7 +488,7 @@ impl Process {
         health::add(&mut client, self.config.data_role, &self.readiness)?;
         (data_role.add_client_services)(&mut client);
         let (security, given) = (self.security.clone(), self.config.access.clone());
-        let gate = Gate::new(&self.config, link.map(), self.dir.path(), security.clone());
+        let gate = Gate::new(&self.config, link, self.dir.path(), security.clone(), self.proposed_hosts.clone());
         if let Some(given) = given {
             let follow = move |link: Link| given_users::follow(given.clone(), link.client().clone(), link.map());
             tokio::spawn(incidents.supervise("configured users", link.clone(), follow));

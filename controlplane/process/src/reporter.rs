@@ -5,12 +5,13 @@ use crate::corruption::Corruption;
 use crate::readiness::{Milestone, Readiness};
 use crate::resources::ResourceProbe;
 use crate::security::node_security::NodeSecurity;
+use crate::security::proposed_hosts::ProposedHosts;
 use crate::shortages::Shortages;
 use phoenixmldb_controller::link::{NodeReport, Registration, Reporter};
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest};
 use phoenixmldb_raft::{Groups, encryption};
-use phoenixmldb_types::{ClusterMap, GENERATION, GroupId};
+use phoenixmldb_types::{ClusterMap, Code, GENERATION, GroupId};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,6 +60,7 @@ pub(crate) struct ProcessReporter {
     pub(crate) shortages: Shortages,
     pub(crate) readiness: Readiness,
     pub(crate) security: Arc<NodeSecurity>,
+    pub(crate) proposed_hosts: Arc<ProposedHosts>,
     pub(crate) corruption: Arc<Corruption>,
     pub(crate) given: Vec<Given>,
     pub(crate) holds_generation: bool,
@@ -125,6 +127,7 @@ impl Reporter for ProcessReporter {
             certificate_ends_ms: map.and_then(|map| self.security.certificate_ends_ms(map)).unwrap_or(0),
             plain_clients: callers.plain.recent(now_ms),
             anonymous_clients: callers.anonymous.recent(now_ms),
+            proposed_hosts: self.proposed_hosts.report(map),
             refusals: callers.refusals(now_ms).iter().map(|refused| refused.encode_to_vec().into()).collect(),
             plain_peers: u32::try_from(encryption::plain_peers()).unwrap_or(u32::MAX),
             load: load.encode_to_vec().into(),
@@ -149,6 +152,10 @@ impl Reporter for ProcessReporter {
         match outcome {
             Registration::Accepted => self.readiness.clear_refused(),
             Registration::Pending(error) => self.readiness.update_waiting(&error.message),
+            // The task that requests the certificate reports a refusal.
+            Registration::Refused(error) if error.code == Code::TlsRequired && self.security.request_admission() => {
+                self.readiness.update_waiting("requesting a certificate");
+            }
             Registration::Refused(error) => self.readiness.set_refused(format!("{}; {}", error.message, error.help)),
             Registration::Replaced { address } => self.readiness.set_replaced(address),
         }

@@ -19,7 +19,7 @@ pub(crate) enum SavedMap {
 }
 
 impl SavedMap {
-    /// Error: the map is lost, and the node needs it to authenticate the nodes that could send another.
+    /// Error: the map is lost, and so is the CA certificate that would authenticate the nodes that could send another.
     pub(crate) fn read(dir: &DataDir, identity: &Identity) -> Result<Self, StartError> {
         let reason = match dir.read::<ClusterMap>(MAP_FILE) {
             Ok(Some(map)) => return Ok(Self::Intact(Box::new(map))),
@@ -29,8 +29,9 @@ impl SavedMap {
             Err(error) => return Err(error),
         };
         let path = dir.path().join(MAP_FILE);
-        if TlsFolder::of(dir.path()).has_own() {
-            let reason = format!("{reason}; a node that uses TLS cannot tell whom to trust without it");
+        let tls = TlsFolder::of(dir.path());
+        if tls.has_own() && tls.certificates().is_none() {
+            let reason = format!("{reason}; without it and tls/ca.crt, this node cannot tell whom to trust");
             return Err(StartError::Corrupt { path, reason });
         }
         tracing::warn!(

@@ -6,6 +6,7 @@ use crate::limits::{KEYS_PER_USER_MAX, ROLES_MAX, USERS_MAX};
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
+use crate::trusted_hosts;
 use phoenixmldb_access::{Grant, Permission, Permissions, roles};
 use phoenixmldb_types::access::{Access, User};
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,6 +81,9 @@ fn import(access: &mut Access, backup: &Access, now_ms: u64) -> Result<String, R
         *count += 1;
         access.keys.insert(id.clone(), key.clone());
     }
+    if let (Some(hosts), Some(saved)) = (&mut access.hosts, &backup.hosts) {
+        trusted_hosts::allow(hosts, &saved.networks)?;
+    }
     if !access.users.is_empty() {
         access.requires_login |= backup.requires_login;
         if access.transaction_key.0.is_empty() {
@@ -126,13 +130,21 @@ fn carry_out(access: &mut Access, change: &AccessChange, now_ms: u64) -> Result<
             }
         }
         AccessChange::RemoveUser { name } => {
-            access.users.remove(name);
+            let is_last = access.users.remove(name).is_some() && access.users.is_empty();
+            // Releases without trusted hosts apply the command regardless, and all replicas must agree.
+            if is_last
+                && access.hosts.is_some()
+                && !access.requires_login
+                && access.roles.contains_key(roles::ANONYMOUS)
+            {
+                return refuse(AccessRefusal::AnonymousIsLimited);
+            }
             access.keys.retain(|_, key| key.user != *name);
             if access.users.is_empty() && access.requires_login {
                 return refuse(AccessRefusal::LastUser);
             }
             match access.users.is_empty() {
-                true => format!("user {name} removed, the last one: everybody may do everything"),
+                true => format!("user {name} removed, the last one: trusted hosts may do everything"),
                 false => format!("user {name} removed"),
             }
         }
@@ -186,6 +198,7 @@ fn carry_out(access: &mut Access, change: &AccessChange, now_ms: u64) -> Result<
             format!("key {id} of user {user} removed")
         }
         AccessChange::Import { access: backup } => import(access, backup, now_ms)?,
+        AccessChange::Hosts(change) => trusted_hosts::change(&mut access.hosts, change)?,
         AccessChange::RequireLogin { required } => {
             if *required && access.users.is_empty() {
                 return refuse(AccessRefusal::NoUser);
@@ -203,6 +216,9 @@ fn carry_out(access: &mut Access, change: &AccessChange, now_ms: u64) -> Result<
 pub fn changed(before: &Access, change: &AccessChange, now_ms: u64) -> Result<(Access, String), Refusal> {
     let mut access = before.clone();
     let text = carry_out(&mut access, change, now_ms)?;
+    if let Some(hosts) = access.hosts.as_mut().filter(|_| !access.users.is_empty()) {
+        hosts.is_adopting = false;
+    }
     if access != *before && !access.users.is_empty() && !has_admin(&access) {
         return refuse(AccessRefusal::NoAdmin);
     }
@@ -218,6 +234,8 @@ pub(crate) fn change(
 ) -> Result<Outcome, Refusal> {
     let (access, text) = changed(&state.access, change, now_ms)?;
     if access != *state.access {
+        // Every member receives the password hashes.
+        state.security.admits_named_nodes &= access.is_open();
         state.access = Arc::new(access);
         state.version += 1;
         state.record(now_ms, Level::Info, "access", &text, by);

@@ -1,9 +1,10 @@
 //! What can be changed about users, roles and keys, and why a change is refused.
 
-use phoenixmldb_types::Code;
 use phoenixmldb_types::access::{Access, Hidden, Key};
+use phoenixmldb_types::{Code, Network, TrustedHosts};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 /// A change of who may do what. Names are in the form that [`phoenixmldb_access::names::name`] gives them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -54,6 +55,25 @@ pub enum AccessChange {
     Import {
         access: Access,
     },
+    /// Changes the trusted hosts.
+    Hosts(HostChange),
+}
+
+/// A change of the hosts from which requests need no credentials.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum HostChange {
+    /// Creates the list, unless the cluster has one.
+    Begin(TrustedHosts),
+    Allow(BTreeSet<Network>),
+    Disallow(BTreeSet<Network>),
+    /// Precedes a write to a cluster that is adopting hosts.
+    Adopt {
+        /// The host that writes, unless it is trusted already.
+        host: Option<IpAddr>,
+        /// The write may store a document, which ends the adoption.
+        is_last: bool,
+    },
 }
 
 impl AccessChange {
@@ -70,6 +90,7 @@ impl AccessChange {
             Self::RequireLogin { required: true } => "login",
             Self::RequireLogin { required: false } => "no login",
             Self::Import { .. } => "users of a backup",
+            Self::Hosts(_) => "trusted hosts",
         }
     }
 }
@@ -105,6 +126,18 @@ pub enum AccessRefusal {
     NoUser,
     #[error("this cluster requires authentication, and no user would be able to log in")]
     LastUser,
+    /// A cluster without users checks no permissions.
+    #[error("without users, the limits of the anonymous role would no longer apply")]
+    AnonymousIsLimited,
+    #[error("the cluster does not have a list of trusted hosts yet")]
+    NoTrustedHosts,
+    /// The adoption of hosts has ended.
+    #[error("{0} is not a trusted host")]
+    UntrustedHost(IpAddr),
+    #[error("{host} would remain trusted as part of {network}")]
+    HostIsCovered { host: Network, network: Network },
+    #[error("a node must present a join token once the cluster has users")]
+    NodesNeedTokens,
 }
 
 impl AccessRefusal {
@@ -121,7 +154,12 @@ impl AccessRefusal {
             | Self::AnonymousAdmin
             | Self::NoAdmin
             | Self::NoUser
-            | Self::LastUser => Code::Refused,
+            | Self::LastUser
+            | Self::AnonymousIsLimited
+            | Self::NoTrustedHosts
+            | Self::HostIsCovered { .. }
+            | Self::NodesNeedTokens => Code::Refused,
+            Self::UntrustedHost(_) => Code::PermissionDenied,
         }
     }
 
@@ -146,6 +184,13 @@ impl AccessRefusal {
             }
             Self::NoAdmin | Self::NoUser => "phoenixmldb-cluster user add NAME --role admin".to_owned(),
             Self::LastUser => "phoenixmldb-cluster secure login --undo".to_owned(),
+            Self::AnonymousIsLimited => "to lift them, run: phoenixmldb-cluster role rm anonymous".to_owned(),
+            Self::NoTrustedHosts => "retry shortly; check with: phoenixmldb-cluster status".to_owned(),
+            Self::UntrustedHost(host) => format!("on a node, run: phoenixmldb-cluster allow {host}"),
+            Self::HostIsCovered { network, .. } => {
+                format!("allow the hosts that should stay, then run: phoenixmldb-cluster allow --undo {network}")
+            }
+            Self::NodesNeedTokens => "phoenixmldb-cluster token --for NODE".to_owned(),
         }
     }
 }

@@ -1,11 +1,13 @@
 //! Commands about the security of the cluster: whose certificates count, and how closed it is. Keys never come here: the
 //! controllers keep those of the authorities in their own folders.
 
+use crate::access_change::AccessRefusal;
 use crate::cluster::ClusterState;
+use crate::command::NodeSecurityStep;
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
-use phoenixmldb_types::SecurityLevel;
+use phoenixmldb_types::{Feature, SecurityLevel};
 
 /// Most authorities of a kind whose certificates count at the same time: a new one, and the old one until all nodes have a
 /// certificate of the new one.
@@ -46,11 +48,48 @@ pub(crate) fn set_level(state: &mut ClusterState, level: SecurityLevel, now_ms: 
     if level > SecurityLevel::Open && state.security.node_authorities.is_empty() {
         return Err(Refusal::NoAuthority);
     }
+    if level < SecurityLevel::Peers && before >= SecurityLevel::Peers && state.supports(Feature::SecureDefaults) {
+        return Err(Refusal::MutualTlsStays);
+    }
+    if level >= SecurityLevel::Peers && std::mem::take(&mut state.security.admits_named_nodes) {
+        state.version += 1;
+        state.record(now_ms, Level::Info, "security", "every new node needs a join token", "operator");
+    }
     if before != level {
         state.security.level = level;
         state.version += 1;
         state.record(now_ms, Level::Info, "security", &format!("level {before}→{level}"), "operator");
     }
+    Ok(Outcome::Done)
+}
+
+pub(crate) fn secure_nodes(state: &mut ClusterState, step: &NodeSecurityStep, now_ms: u64) -> Result<Outcome, Refusal> {
+    let security = &mut state.security;
+    let (text, by) = match step {
+        NodeSecurityStep::Encrypt { node, user } if security.level == SecurityLevel::Open => {
+            if security.node_authorities.is_empty() {
+                (security.node_authorities, security.user_authorities) = (vec![node.clone()], vec![user.clone()]);
+            }
+            security.level = SecurityLevel::Tls;
+            ("nodes are obtaining certificates", "control")
+        }
+        NodeSecurityStep::Authenticate if security.level == SecurityLevel::Tls => {
+            (security.level, security.admits_named_nodes) = (SecurityLevel::Peers, state.access.is_open());
+            ("nodes require mutual TLS", "control")
+        }
+        NodeSecurityStep::AdmitNamedNodes if !state.access.is_open() => {
+            return Err(Refusal::Access(AccessRefusal::NodesNeedTokens));
+        }
+        NodeSecurityStep::AdmitNamedNodes if security.level >= SecurityLevel::Peers && !security.admits_named_nodes => {
+            security.admits_named_nodes = true;
+            ("named nodes can join without a token", "operator")
+        }
+        NodeSecurityStep::Encrypt { .. } | NodeSecurityStep::Authenticate | NodeSecurityStep::AdmitNamedNodes => {
+            return Ok(Outcome::Done);
+        }
+    };
+    state.version += 1;
+    state.record(now_ms, Level::Info, "security", text, by);
     Ok(Outcome::Done)
 }
 

@@ -202,6 +202,8 @@ pub enum Command {
     SetChain { chain: String, now_ms: u64 },
     /// Closes the cluster, or opens it again.
     SetSecurityLevel { level: SecurityLevel, now_ms: u64 },
+    /// Takes a step of the protection that nodes have by default.
+    SecureNodes { step: NodeSecurityStep, now_ms: u64 },
     /// Changes who may do what.
     ChangeAccess {
         change: AccessChange,
@@ -407,6 +409,7 @@ impl Command {
             | Self::TrustAuthorities { .. }
             | Self::SetChain { .. }
             | Self::SetSecurityLevel { .. }
+            | Self::SecureNodes { .. }
             | Self::GiveUpSplit { .. }
             | Self::RecordLoss { .. }
             | Self::RecordRepair { .. }
@@ -415,4 +418,16 @@ impl Command {
             | Self::ChangeAccess { .. } => None,
         }
     }
+}
+
+/// What a [`Command::SecureNodes`] does. No step lowers the security level.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum NodeSecurityStep {
+    /// Has the members obtain certificates. The CA certificates, in PEM form, are used unless the cluster has some.
+    Encrypt { node: String, user: String },
+    /// Requires mutual TLS. If the cluster did not do so before and has no users, named nodes can join without a token.
+    Authenticate,
+    /// An operator lets named nodes join without a token again.
+    AdmitNamedNodes,
 }

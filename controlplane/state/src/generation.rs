@@ -96,6 +96,9 @@ impl Command {
             Self::CompleteIndexes { known_by_all, .. } => In(5.max(*known_by_all)),
             Self::TrustAuthorities { .. } | Self::SetSecurityLevel { .. } => In(8),
             Self::SetChain { .. } | Self::ChangeAccess { change: AccessChange::Import { .. }, .. } => In(10),
+            Self::SecureNodes { .. } | Self::ChangeAccess { change: AccessChange::Hosts(_), .. } => {
+                With(Feature::SecureDefaults)
+            }
             Self::ChangeAccess { .. } => In(9),
             Self::BeginRestore { .. } | Self::EndRestore { .. } => In(11),
             Self::RenameContainer { .. } | Self::ReleaseNames { .. } => In(11),

@@ -76,18 +76,21 @@ mod rules;
 pub mod settings;
 mod split_goal;
 mod splitting;
+mod trusted_hosts;
 mod units;
 mod value_directories;
 
 #[cfg(test)]
 mod apply_test;
 
-pub use access_change::{AccessChange, AccessRefusal};
+pub use access_change::{AccessChange, AccessRefusal, HostChange};
 pub use apply::apply;
 pub use automatic_indexes::is_ageing_due;
 pub use balancing_mode::Balancing;
 pub use cluster::{ClusterState, Event, Inconsistency, Leading, Move, NodeRecord, Removal, SplitRequest, Splitting};
-pub use command::{Arrangement, Backup, Command, CompleteIndexes, Finding, LeaderChange, Loss, Relocation};
+pub use command::{
+    Arrangement, Backup, Command, CompleteIndexes, Finding, LeaderChange, Loss, NodeSecurityStep, Relocation,
+};
 pub use encoding::DecodeError;
 pub use indexes::change_container;
 pub use lost_disks::node_of_lost_disk;
@@ -95,5 +98,5 @@ pub use maintenance::other_leaders;
 pub use node_state::{Level, NodeState};
 pub use outcome::Outcome;
 pub use recovery::{Recovered, Recovery};
-pub use refusal::Refusal;
+pub use refusal::{AWAIT_AUTHORITY, Refusal};
 pub use split_goal::{PlannedSplit, SplitGoal};

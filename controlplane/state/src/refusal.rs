@@ -4,6 +4,10 @@ use crate::access_change::AccessRefusal;
 use phoenixmldb_types::{Code, RaftId};
 use serde::{Deserialize, Serialize};
 
+/// The next step while a cluster has no certificate authority.
+pub const AWAIT_AUTHORITY: &str =
+    "wait until the cluster has formed; after an upgrade, run: phoenixmldb-cluster finalize";
+
 /// Why a command changed nothing. Every replica comes to the same refusal; only the proposer gets it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
@@ -83,6 +87,8 @@ pub enum Refusal {
     Placed,
     #[error("the cluster has no certificate authority yet")]
     NoAuthority,
+    #[error("nodes always use mutual TLS, which cannot be turned off")]
+    MutualTlsStays,
     /// The rule that a plan for copies breaks.
     #[error("invalid placement plan: {0}")]
     BadPlan(String),
@@ -124,6 +130,7 @@ impl Refusal {
             | Self::FormerNameTaken(_)
             | Self::NodeRemoved(_)
             | Self::NoAuthority
+            | Self::MutualTlsStays
             | Self::NameReserved(_)
             | Self::RestoreUnfinished(_)
             | Self::SplitRunning
@@ -169,7 +176,10 @@ impl Refusal {
             Self::RestoreUnfinished(_) => "finish the restore first: repeat its command".to_owned(),
             Self::BadSplit(_) => "phoenixmldb-cluster shards".to_owned(),
             Self::SplitRunning => "wait for it with: phoenixmldb-cluster ops wait split".to_owned(),
-            Self::NoAuthority => "phoenixmldb-cluster secure tls".to_owned(),
+            Self::NoAuthority => AWAIT_AUTHORITY.to_owned(),
+            Self::MutualTlsStays => {
+                "to readmit a node that has lost its certificate: phoenixmldb-cluster token --for NODE".to_owned()
+            }
             Self::Access(refusal) => refusal.help(),
             Self::NodeRemoved(_) => "empty its data directory and join again: phoenixmldb-cluster join".to_owned(),
             Self::Formed(_)

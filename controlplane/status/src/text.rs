@@ -8,7 +8,7 @@ use crate::facts::{announced, lag_entries, warnings};
 use crate::format::{abridged, span};
 use crate::limits::{FINDINGS_PER_KIND_MAX, UNCOUNTED_NODES_MAX};
 use crate::operations;
-use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView};
+use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView, SecurityView};
 use phoenixmldb_proto::states::{NodeStatus, OperationKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -114,6 +114,9 @@ pub fn render(cluster: &ClusterSnapshot) -> String {
         line(format!("Splitting: {}", parts.join("; ").trim_end_matches("; ")));
     }
     upgrade_line(cluster).into_iter().for_each(&mut line);
+    if let Some(security) = cluster.security_details.as_ref().filter(|security| !security.trusted_hosts.is_empty()) {
+        line(format!("Trusted hosts: {}", trusted_hosts(security)));
+    }
     let mut counts = BTreeMap::<&str, usize>::new();
     for Attention { kind, what, next, .. } in attention(cluster).into_iter().filter(|one| !one.is_in_summary) {
         let count = counts.entry(kind).or_default();
@@ -129,15 +132,35 @@ pub fn render(cluster: &ClusterSnapshot) -> String {
     text
 }
 
-/// How the ports are protected. Nodes of release 0.1.0 do not say: their ports are open.
+/// How the ports are protected.
 fn security(cluster: &ClusterSnapshot) -> &str {
     match cluster.security.as_str() {
-        "" | "open" => "open: no authentication, no encryption; keep the ports on a private network",
-        "tls" => "tls: traffic between nodes is encrypted; next: phoenixmldb-cluster secure peers",
+        "" | "open" => "open: no TLS between nodes until the cluster has formed or its upgrade is finalized",
+        "tls" => "tls: mutual TLS follows when every node is up and any upgrade is finalized",
         "peers" => "peers: nodes authenticate each other with mutual TLS",
         "clients" => "clients: nodes use mutual TLS, and clients must use TLS",
         other => other,
     }
+}
+
+/// The most trusted hosts that one line names.
+const TRUSTED_HOSTS_SHOWN_MAX: usize = 8;
+
+/// The hosts that are served without credentials, in one line.
+#[must_use]
+pub fn trusted_hosts(security: &SecurityView) -> String {
+    let (shown, omitted) = security.trusted_hosts.split_at(security.trusted_hosts.len().min(TRUSTED_HOSTS_SHOWN_MAX));
+    let mut text =
+        Vec::from_iter(["loopback", "members"].into_iter().chain(shown.iter().map(String::as_str))).join(", ");
+    if !omitted.is_empty() {
+        text += &format!(" and {} more (see: phoenixmldb-cluster allow)", omitted.len());
+    }
+    if security.adopting_hosts {
+        text += "; any private host until the first document is stored";
+    } else if !security.hosts_enforced {
+        text += "; any private host until the upgrade is finalized";
+    }
+    text
 }
 
 fn entries(count: u64) -> String {
@@ -204,6 +227,10 @@ pub fn details(cluster: &ClusterSnapshot) -> String {
         line(format!("Generation: {} ({}{hold})", upgrade.generation, upgrade.state));
     }
     line(format!("Security: {}", security(cluster)));
+    // The summary has this line if the list has entries.
+    if let Some(security) = cluster.security_details.as_ref().filter(|security| security.trusted_hosts.is_empty()) {
+        line(format!("Trusted hosts: {}", trusted_hosts(security)));
+    }
     if cluster.formed {
         Survival::of(cluster).lines().into_iter().for_each(&mut line);
     }

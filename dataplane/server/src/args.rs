@@ -263,7 +263,7 @@ impl Flags {
         let shown = self.describe(matches, &resolved).0;
         let single = resolved.single();
         let file = resolved.file;
-        let bind = self.node.listens_on(&file);
+        let bind = self.node.listens_on(&file, single);
         let raft_bind = self.node.raft_listens_on(&file).unwrap_or_else(|| bind.clone());
         let shutdown_timeout = self.node.shutdown_timeout(&file);
         let drain_delay = self.node.drain_delay(&file);
@@ -329,7 +329,7 @@ impl Flags {
         let text = |flag: Option<&String>, file: Option<&String>| flag.or(file).cloned().unwrap_or_default();
         let path = |path: &Option<PathBuf>| path.iter().map(|path| path.display().to_string()).collect::<String>();
         let cluster_id = node.cluster_id.as_ref().or(file.cluster_id.as_ref()).map(ToString::to_string);
-        let bind = node.listens_on(file);
+        let bind = node.listens_on(file, resolved.single());
         let roles = resolved.roles.iter().filter_map(clap::ValueEnum::to_possible_value);
         let roles: Vec<String> = roles.map(|role| role.get_name().to_owned()).collect();
         let raft_port = if resolved.single() { String::new() } else { resolved.ports.1.to_string() };
@@ -407,7 +407,7 @@ mod tests {
         let node = configure("ps --cluster --node-id node1 --peers node2:5433,node3:5433").unwrap();
         assert_eq!(node.peers, ["node2:5433", "node3:5433"]);
         let node = configure("ps --data d --port 5432").unwrap();
-        assert!(node.alone && node.raft_bind == "127.0.0.1");
+        assert!(node.alone && node.raft_bind == "127.0.0.1" && node.bind == "127.0.0.1");
         let again = "ps --cluster --node-id node1 --port 5432 --raft-port 5433 --peers node2 --port 6432 --peers node3";
         let node = configure(again).unwrap();
         assert_eq!((node.port, node.raft_port), (6432, 5433), "the last value counts");

@@ -1,11 +1,10 @@
 //! The side of a port: it shows its certificate, and reads who calls from that of the caller.
 
-use crate::certificate::Certificate;
 use crate::error::TlsError;
 use crate::handshake::handshake;
 use crate::pair::Pair;
-use crate::validity::ValidityClock;
-use phoenixmldb_types::Identity;
+use crate::presented::Presented;
+use crate::validity::{ValidityClock, now};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
@@ -21,7 +20,8 @@ use tokio_rustls::server::TlsStream;
 #[derive(Clone)]
 pub struct Acceptor {
     config: Arc<ServerConfig>,
-    asks_for_certificate: bool,
+    /// `None` if callers are not asked for a certificate.
+    callers: Option<Arc<CallerVerifier>>,
 }
 
 impl Acceptor {
@@ -41,8 +41,8 @@ impl Acceptor {
         let cryptography = crate::cryptography();
         let config = ServerConfig::builder_with_provider(cryptography.clone()).with_protocol_versions(&[&TLS13]);
         let config = config.map_err(|error| malformed(&error))?;
-        let config = if callers.is_empty() {
-            config.with_no_client_auth()
+        let callers = if callers.is_empty() {
+            None
         } else {
             let mut roots = RootCertStore::empty();
             for authority in callers {
@@ -50,35 +50,42 @@ impl Acceptor {
             }
             let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), cryptography);
             let verifier = verifier.allow_unauthenticated().build().map_err(|error| malformed(&error))?;
-            config.with_client_cert_verifier(Arc::new(CallerVerifier { verifier, clock }))
+            Some(Arc::new(CallerVerifier { verifier, clock }))
+        };
+        let config = match &callers {
+            Some(callers) => config.with_client_cert_verifier(callers.clone()),
+            None => config.with_no_client_auth(),
         };
         let shown = SingleCertAndKey::from(shown.certified.clone());
         let mut config = config.with_cert_resolver(Arc::new(shown));
         config.alpn_protocols = crate::PROTOCOLS.map(<[u8]>::to_vec).to_vec();
         // Connections are kept. To take an earlier one up again would save little, and skip what has changed since.
         config.send_tls13_tickets = 0;
-        Ok(Self { config: Arc::new(config), asks_for_certificate: !callers.is_empty() })
+        Ok(Self { config: Arc::new(config), callers })
     }
 
     /// Whether callers are asked for a certificate. If not, one who has a certificate is taken for one who has none.
     #[must_use]
     pub fn asks_for_certificate(&self) -> bool {
-        self.asks_for_certificate
+        self.callers.is_some()
     }
 
-    /// Encrypts a connection. The name in the caller's certificate comes with it, if it has shown one of this cluster.
-    pub async fn accept<S>(&self, stream: S) -> Result<(TlsStream<S>, Option<Identity>), TlsError>
+    /// Whether a caller that presented these certificates would be accepted now.
+    #[must_use]
+    pub fn trusts(&self, presented: &Presented) -> bool {
+        let verify = |callers: &CallerVerifier| callers.verify_client_cert(&presented.leaf, &presented.links, now());
+        self.callers.as_deref().is_some_and(|callers| verify(callers).is_ok())
+    }
+
+    /// Encrypts a connection. Also returns the caller's certificates, if it has presented any.
+    pub async fn accept<S>(&self, stream: S) -> Result<(TlsStream<S>, Option<Presented>), TlsError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let accepted = TlsAcceptor::from(self.config.clone()).accept(stream).await;
         let stream = accepted.map_err(|error| handshake(&error))?;
-        let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-        let identity = match shown {
-            Some(shown) => Certificate::read(shown)?.subject.map(|subject| subject.identity),
-            None => None,
-        };
-        Ok((stream, identity))
+        let presented = Presented::by_peer(stream.get_ref().1)?;
+        Ok((stream, presented))
     }
 }
 

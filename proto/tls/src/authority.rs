@@ -1,5 +1,6 @@
 //! An authority signs certificates. What they say comes from the cluster: only the key is taken from who asks for one.
 
+use crate::certificate::USER_SINCE;
 use crate::error::TlsError;
 use crate::names::Subject;
 use phoenixmldb_types::{ClusterId, Identity};
@@ -156,8 +157,25 @@ impl Authority {
         key: &[u8],
         now_ms: u64,
     ) -> Result<String, TlsError> {
+        self.issue(CertificateParams::new(hosts).map_err(fault)?, length_ms, subject, key, now_ms)
+    }
+
+    /// Signs a certificate for the user who was added at `since_ms`, and for no later user with the same name.
+    pub fn sign_user(&self, subject: &Subject, since_ms: u64, key: &[u8], now_ms: u64) -> Result<String, TlsError> {
+        let mut params = CertificateParams::default();
+        params.subject_alt_names = vec![SanType::URI(format!("{USER_SINCE}{since_ms}").try_into().map_err(fault)?)];
+        self.issue(params, CERTIFICATE_MS, subject, key, now_ms)
+    }
+
+    fn issue(
+        &self,
+        mut params: CertificateParams,
+        length_ms: u64,
+        subject: &Subject,
+        key: &[u8],
+        now_ms: u64,
+    ) -> Result<String, TlsError> {
         let key = SubjectPublicKeyInfo::from_der(key).map_err(fault)?;
-        let mut params = CertificateParams::new(hosts).map_err(fault)?;
         let address = Ia5String::try_from(subject.to_string());
         let address =
             address.map_err(|_| TlsError::Malformed(format!("{subject}: names in a certificate must be ASCII")))?;

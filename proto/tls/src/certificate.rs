@@ -18,7 +18,12 @@ pub struct Certificate {
     pub ends_ms: u64,
     /// Its DNS names and IP addresses, sorted.
     pub hosts: Vec<String>,
+    /// When its user was added, in milliseconds since 1970. Certificates of releases up to 0.6.0 do not say.
+    pub user_since_ms: Option<u64>,
 }
+
+/// Begins the alternative name that holds [`Certificate::user_since_ms`].
+pub(crate) const USER_SINCE: &str = "urn:phoenixmldb:user-since:";
 
 fn host(name: &GeneralName<'_>) -> Option<String> {
     match name {
@@ -53,16 +58,18 @@ impl Certificate {
         let names = names.iter().flat_map(|names| &names.value.general_names);
         let mut hosts: Vec<String> = names.clone().filter_map(host).collect();
         hosts.sort();
-        let mut subjects = names.filter_map(|name| match name {
-            GeneralName::URI(address) => Subject::parse(address),
+        let uris = names.filter_map(|name| match name {
+            GeneralName::URI(uri) => Some(*uri),
             _ => None,
         });
+        let user_since_ms = uris.clone().find_map(|uri| uri.strip_prefix(USER_SINCE)?.parse().ok());
+        let mut subjects = uris.filter_map(Subject::parse);
         // Nobody signs two for us. Whoever does, means neither.
         let subject = subjects.next().filter(|_| subjects.next().is_none());
         let ms = |time: i64| u64::try_from(time).unwrap_or(0).saturating_mul(1_000);
         let validity = certificate.validity();
         let (begins_ms, ends_ms) = (ms(validity.not_before.timestamp()), ms(validity.not_after.timestamp()));
-        Ok(Self { subject, begins_ms, ends_ms, hosts })
+        Ok(Self { subject, begins_ms, ends_ms, hosts, user_since_ms })
     }
 }
 

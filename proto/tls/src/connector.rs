@@ -4,7 +4,8 @@ use crate::certificate::Certificate;
 use crate::error::TlsError;
 use crate::handshake::handshake;
 use crate::pair::Pair;
-use crate::validity::ValidityClock;
+use crate::presented::Presented;
+use crate::validity::{ValidityClock, now};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{ResolvesClientCert, Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
@@ -35,7 +36,10 @@ pub enum Trust {
 }
 
 #[derive(Clone)]
-pub struct Connector(Arc<ClientConfig>);
+pub struct Connector {
+    config: Arc<ClientConfig>,
+    verifier: Arc<Verifier>,
+}
 
 impl std::fmt::Debug for Connector {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -76,7 +80,8 @@ impl Connector {
         let algorithms = cryptography.signature_verification_algorithms;
         let config = ClientConfig::builder_with_provider(cryptography).with_protocol_versions(&[&TLS13]);
         let config = config.map_err(|error| malformed(&error))?.dangerous();
-        let config = config.with_custom_certificate_verifier(Arc::new(Verifier { accepts, roots, algorithms, clock }));
+        let verifier = Arc::new(Verifier { accepts, roots, algorithms, clock });
+        let config = config.with_custom_certificate_verifier(verifier.clone());
         let mut config = match own {
             Some(own) => {
                 let own: Arc<dyn ResolvesClientCert> = Arc::new(SingleCertAndKey::from(own.certified.clone()));
@@ -86,24 +91,31 @@ impl Connector {
         };
         config.alpn_protocols = vec![crate::PROTOCOLS[0].to_vec()];
         config.resumption = Resumption::disabled();
-        Ok(Self(Arc::new(config)))
+        Ok(Self { config: Arc::new(config), verifier })
     }
 
-    /// Encrypts a connection to a host, which is a name or an address. Returns it with the certificate of the other end.
-    pub async fn connect<S>(&self, host: &str, stream: S) -> Result<(TlsStream<S>, Certificate), TlsError>
+    /// Whether a host that presented these certificates would be accepted now.
+    #[must_use]
+    pub fn trusts(&self, host: &str, presented: &Presented) -> bool {
+        let Presented { leaf, links, .. } = presented;
+        server_name(host).is_ok_and(|name| self.verifier.verify_server_cert(leaf, links, &name, &[], now()).is_ok())
+    }
+
+    /// Encrypts a connection to a host, which is a name or an address. Returns it with the certificates of the other end.
+    pub async fn connect<S>(&self, host: &str, stream: S) -> Result<(TlsStream<S>, Presented), TlsError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let host = host.trim_start_matches('[').trim_end_matches(']');
-        let name = ServerName::try_from(host.to_owned());
-        let name = name.map_err(|_| TlsError::Malformed(format!("{host:?} is not a valid host name")))?;
-        let connected = TlsConnector::from(self.0.clone()).connect(name, stream).await;
+        let connected = TlsConnector::from(self.config.clone()).connect(server_name(host)?, stream).await;
         let stream = connected.map_err(|error| handshake(&error))?;
-        let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-        let shown = shown.ok_or_else(|| TlsError::Distrusted("it presented no certificate".to_owned()))?;
-        let certificate = Certificate::read(shown)?;
-        Ok((stream, certificate))
+        let presented = Presented::by_peer(stream.get_ref().1)?;
+        Ok((stream, presented.ok_or_else(|| TlsError::Distrusted("it presented no certificate".to_owned()))?))
     }
+}
+
+fn server_name(host: &str) -> Result<ServerName<'static>, TlsError> {
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    ServerName::try_from(host.to_owned()).map_err(|_| TlsError::Malformed(format!("{host:?} is not a valid host name")))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -40,7 +40,7 @@ impl TlsError {
         match self {
             Self::File { .. } => "check the path and its ownership; certificates and keys must be PEM files".to_owned(),
             Self::JoinToken { .. } => "on a member, run: phoenixmldb-cluster token --for NODE".to_owned(),
-            Self::KeyIsReadable { path } => format!("chmod 600 {}", path.display()),
+            Self::KeyIsReadable { path } => format!("chmod 600 {}", phoenixmldb_types::shell::path(path)),
             Self::OtherKey { .. } => "use the private key that belongs to the certificate".to_owned(),
             Self::Malformed(_) | Self::Plain | Self::Distrusted(_) | Self::Refused(_) | Self::Broken(_) => {
                 String::new()

@@ -24,6 +24,7 @@ mod join_token;
 mod name_constraints;
 mod names;
 mod pair;
+mod presented;
 mod validity;
 
 pub use acceptor::Acceptor;
@@ -35,6 +36,7 @@ pub use error::TlsError;
 pub use join_token::JoinToken;
 pub use names::Subject;
 pub use pair::{Pair, authorities_from_text, check_private, read_authorities};
+pub use presented::Presented;
 pub use tokio_rustls::client::TlsStream as ClientStream;
 pub use validity::{CheckTimes, ValidityClock};
 

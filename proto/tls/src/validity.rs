@@ -1,10 +1,16 @@
 //! The time at which the validity period of a certificate is checked.
 
 use crate::certificate::Certificate;
+use phoenixmldb_types::clock::{Clock, SystemClock};
 use rustls::Error;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// The time of the system clock, as a handshake would use it.
+pub(crate) fn now() -> UnixTime {
+    UnixTime::since_unix_epoch(Duration::from_millis(SystemClock.wall_ms()))
+}
 
 /// Times in milliseconds since 1970.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

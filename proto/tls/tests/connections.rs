@@ -3,8 +3,8 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
 use phoenixmldb_tls::{
-    Acceptor, Authority, Certificate, Chain, CheckTimes, Connector, JoinToken, Pair, Signs, Subject, TlsError, Trust,
-    ValidityClock, new_key, read_authorities,
+    Acceptor, Authority, Certificate, Chain, CheckTimes, Connector, JoinToken, Pair, Presented, Signs, Subject,
+    TlsError, Trust, ValidityClock, new_key, read_authorities,
 };
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use phoenixmldb_types::{ClusterId, Identity, NodeName, RaftId};
@@ -51,7 +51,7 @@ async fn meet(
         let (mut stream, caller) = server.accept(one).await?;
         stream.write_u8(1).await.unwrap();
         stream.flush().await.unwrap();
-        Ok(caller)
+        Ok(caller.and_then(|presented| presented.identity().cloned()))
     };
     let connecting = async {
         let (mut stream, _) = client.connect(host, other).await?;
@@ -167,6 +167,40 @@ async fn who_trusts_the_authority_before_accepts_those_of_the_new_one() {
         let (caller, reached) = meet(&port, &client, "x").await;
         assert_eq!((caller.is_ok(), reached.is_ok()), (accepts, accepts), "{shown:?}");
     }
+}
+
+/// What a port learns of a caller who has this certificate.
+async fn presented(port: &Acceptor, shown: &Pair) -> Presented {
+    let (one, other) = tokio::io::duplex(1 << 16);
+    let client = Connector::new(Trust::Anybody, Some(shown)).unwrap();
+    tokio::join!(port.accept(one), client.connect("x", other)).0.unwrap().1.unwrap()
+}
+
+#[tokio::test]
+async fn an_accepted_caller_loses_trust_with_its_ca_or_at_its_expiry() {
+    let (old, new) = (authority("c", Signs::Users), authority("c", Signs::Users));
+    let own = signed(&authority("c", Signs::Nodes), "c", &node("node1"), now_ms());
+    let port = |trust: &Authority, now_ms: u64| {
+        let clock = ValidityClock::new(move || CheckTimes { now_ms, member_ms: now_ms });
+        Acceptor::with_clock(&own, &trusted(trust), clock).unwrap()
+    };
+    let anna = presented(&port(&old, now_ms()), &signed(&old, "c", &Identity::User("anna".into()), now_ms())).await;
+    assert!(port(&old, now_ms()).trusts(&anna));
+    assert!(!port(&new, now_ms()).trusts(&anna) && !port(&old, now_ms() + 2 * YEAR_MS).trusts(&anna));
+}
+
+#[tokio::test]
+async fn a_user_certificate_excludes_a_later_user_of_that_name() {
+    let (users, now_ms) = (authority("c", Signs::Users), now_ms());
+    let own = signed(&authority("c", Signs::Nodes), "c", &node("node1"), now_ms);
+    let port = Acceptor::new(&own, &trusted(&users)).unwrap();
+    let subject = Subject { cluster: ClusterId::parse("c").unwrap(), identity: Identity::User("anna".into()) };
+    let (key, public) = new_key().unwrap();
+    let current = Pair::from_text(&users.sign_user(&subject, 7, &public, now_ms).unwrap(), &key).unwrap();
+    let current = presented(&port, &current).await;
+    assert_eq!((current.identity(), current.user_since_ms()), (Some(&subject.identity), 7..=7));
+    let earlier_release = presented(&port, &signed(&users, "c", &subject.identity, now_ms)).await.user_since_ms();
+    assert!(earlier_release.contains(&now_ms) && !earlier_release.contains(&(now_ms + 3_000)));
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 //!
 //! They are part of the [cluster map](crate::cluster_map), so every node can check a login while no controller runs.
 
+use crate::trusted_hosts::TrustedHosts;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -47,7 +48,7 @@ pub struct Key {
     pub ends_ms: Option<u64>,
 }
 
-/// Who may use the cluster, and for what. Without users everybody may do everything.
+/// Who may use the cluster, and for what. Without users, every trusted host may do everything.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Access {
@@ -61,10 +62,14 @@ pub struct Access {
     pub requires_login: bool,
     /// With it, ids of transactions prove who has begun them. Made with the first user.
     pub transaction_key: Hidden,
+    /// Where requests without credentials may come from. `None` until the cluster supports
+    /// [`Feature::SecureDefaults`](crate::Feature::SecureDefaults).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hosts: Option<TrustedHosts>,
 }
 
 impl Access {
-    /// Whether everybody may do everything, because there is no user yet.
+    /// Whether there is no user yet, so that permissions are not checked.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.users.is_empty()

@@ -3,6 +3,7 @@
 
 use crate::ids::{NodeName, RaftId};
 use std::net::{IpAddr, SocketAddr};
+use std::ops::RangeInclusive;
 
 /// The connection that a request came by.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -15,6 +16,11 @@ pub struct Connection {
     pub identity: Option<Identity>,
     /// Set if the other end is a trusted proxy that sends this request for a client.
     pub forwarded: Option<Forwarded>,
+    /// The request shows signs of a proxy that is not trusted, so its client could be anywhere.
+    pub has_unlisted_proxy: bool,
+    /// The certificate of a user identifies only a user who was added in this period, in milliseconds since 1970. This
+    /// excludes a later user with the same name.
+    pub user_since_ms: RangeInclusive<u64>,
 }
 
 /// What a trusted proxy reports about the client of a request. It can take privileges away from the connection, but
@@ -69,7 +75,7 @@ impl Connection {
     #[must_use]
     pub fn plain(remote: SocketAddr) -> Self {
         let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
-        Self { remote, is_tls: false, identity: None, forwarded: None }
+        Self { remote, is_tls: false, identity: None, forwarded: None, has_unlisted_proxy: false, user_since_ms: 0..=0 }
     }
 
     /// An encrypted connection.
@@ -87,7 +93,19 @@ impl Connection {
     /// Whether the client runs on this machine. A forwarded request never counts as local.
     #[must_use]
     pub fn is_local(&self) -> bool {
-        self.remote.ip().is_loopback() && self.forwarded.is_none()
+        self.remote.ip().is_loopback() && self.forwarded.is_none() && !self.has_unlisted_proxy
+    }
+
+    /// The host that the client runs on. `None` if a proxy hides it.
+    #[must_use]
+    pub fn origin(&self) -> Option<IpAddr> {
+        let remote = self.remote.ip();
+        match self.forwarded {
+            _ if self.has_unlisted_proxy => None,
+            None => Some(remote),
+            // To a proxy, a loopback address means its own host.
+            Some(forwarded) => forwarded.client.map(|client| if client.is_loopback() { remote } else { client }),
+        }
     }
 
     /// Whether the other end, and the client behind it, are in private networks.

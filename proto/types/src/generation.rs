@@ -98,4 +98,8 @@ features! {
     RecordedRemovals: 14, "recording a removal";
     /// Indexes, value directories and columns that have the items of JSON arrays, and record their [format](crate::migrations).
     TypedJson: 15, "storing the types of JSON values in indexes and columns";
+    /// Trusted hosts, and mutual TLS that the nodes set up without an operator.
+    SecureDefaults: 15, "a list of trusted hosts";
+    /// Restores that keep the dates and versions of documents.
+    WholeBackups: 15, "restoring dates and versions";
 }

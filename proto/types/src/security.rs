@@ -8,7 +8,7 @@ use std::str::FromStr;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SecurityLevel {
-    /// Nothing is encrypted, and everybody may do everything.
+    /// Nothing is encrypted. A cluster leaves this level and the next one as it bootstraps.
     #[default]
     Open,
     /// Nodes encrypt what they send each other, and clients may.
@@ -70,9 +70,18 @@ pub struct Security {
     /// Nodes show them to clients, and trust nobody because of them.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub chain: String,
+    /// Although nodes need certificates, one whose host the operator has named gets its first without a join token.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub admits_named_nodes: bool,
 }
 
 impl Security {
+    /// Whether no node can join without a token.
+    #[must_use]
+    pub fn needs_join_token(&self) -> bool {
+        self.level >= SecurityLevel::Peers && !self.admits_named_nodes
+    }
+
     /// Whether the cluster is as it was formed. Then maps and snapshots leave all of this out.
     #[must_use]
     pub fn is_default(&self) -> bool {

@@ -1,11 +1,10 @@
-//! The same cluster as in `phoenixmldb.rs`, with encrypted connections everywhere: between nodes, and of the clients.
+//! The same cluster as in `phoenixmldb.rs`, with clients that use TLS too.
 
 use crate::load::System;
 use crate::phoenixmldb::{Documents, PhoenixmlDb};
 use anyhow::Result;
 use phoenixmldb_client::{Client, ClusterClientOptions, Tls};
 use std::path::Path;
-use std::time::Duration;
 
 pub(crate) struct Encrypted {
     cluster: PhoenixmlDb,
@@ -19,12 +18,7 @@ impl System for Encrypted {
     async fn start(folder: &Path) -> Result<Self> {
         let cluster = PhoenixmlDb::start(folder).await?;
         let plain = cluster.client();
-        let mut security = plain.set_security_level("tls").await?;
-        while security.nodes.iter().any(|node| !node.obstacle.is_empty()) {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-            security = plain.get_security().await?;
-        }
-        plain.set_security_level("peers").await?;
+        let security = plain.get_security().await?;
         let ca = folder.join("ca.crt");
         std::fs::write(&ca, &security.authorities)?;
         let tls = Some(Tls { ca: Some(ca), ..Tls::default() });

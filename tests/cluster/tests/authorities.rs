@@ -24,10 +24,6 @@ async fn a_cluster_comes_back_when_none_of_its_certificates_is_valid() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
     drop(formed(&mut cluster).await);
-    let at = cluster.endpoints();
-    for level in ["tls", "peers"] {
-        drop(ok(&tokio::task::block_in_place(|| cli(&at, &["secure", level, "--timeout", "60s"]))));
-    }
     let folders = ["node1", "node2", "node3"].map(|name| folder.path().join(name));
     until("all controllers have the keys", || async {
         folders.iter().all(|node| node.join("tls/authorities.json").exists())
@@ -39,6 +35,15 @@ async fn a_cluster_comes_back_when_none_of_its_certificates_is_valid() {
     for issued_ms in [have_ended, are_not_yet_valid] {
         restart_with_certificates_from(&mut cluster, &folders, issued_ms).await;
     }
+
+    // The key of the CA is lost on every controller.
+    cluster.nodes.iter_mut().for_each(|node| node.kill().unwrap());
+    folders.iter().for_each(|node| std::fs::remove_file(node.join("tls/authorities.json")).unwrap());
+    let client = formed(&mut cluster).await;
+    let run = |args: &[&str]| tokio::task::block_in_place(|| cli(&cluster.endpoints(), args));
+    assert!(refused(&run(&["secure", "--new-authority"])).1.contains("if the key is lost, add --yes"));
+    drop(ok(&run(&["secure", "--new-authority", "--yes", "--timeout", "60s"])));
+    client.create_join_token("node4").await.unwrap();
 }
 
 async fn restart_with_certificates_from(cluster: &mut LocalCluster, folders: &[PathBuf], issued_ms: u64) {

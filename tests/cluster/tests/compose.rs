@@ -122,12 +122,8 @@ async fn a_compose_cluster_forms_and_survives_a_killed_container() {
     let (started, text) = three.call(&["start", "node3"]);
     assert!(started, "{text}");
     three.healthy("node1").await;
-    // The steps of docs/operate/tls.md, as they are typed for containers.
-    for level in ["tls", "peers"] {
-        let (closed, text) = three.cli("node1", &["secure", level, "--timeout", "60s"]);
-        assert!(closed && text.contains(&format!("Level: {level} ")), "{text}");
-    }
-    three.healthy("node1").await;
+    let (is_shown, text) = three.cli("node1", &["secure"]);
+    assert!(is_shown && text.starts_with("Level: peers "), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -24,11 +24,9 @@ async fn a_secured_cluster_recovers_in_place_from_one_of_three_nodes() {
     let ca_file = ca.display().to_string();
     let password = write_private(&folder.path().join("password"), PASSWORD);
     let as_anna = ["--tls-ca", &ca_file, "--user", "anna", "--secret-file", &password, "--timeout", "60s"];
-    for step in [
-        &["secure", "tls", "--timeout", "60s"][..],
-        &["secure", "peers", "--ca", &ca_file],
-        &["user", "add", "anna", "--role", "admin", "--password-file", &password],
-    ] {
+    for step in
+        [&["secure", "--ca", &ca_file][..], &["user", "add", "anna", "--role", "admin", "--password-file", &password]]
+    {
         drop(tokio::task::block_in_place(|| ok(&cli(&at, step))));
     }
     let run = |args: &[&str]| tokio::task::block_in_place(|| cli(&at[2..], &[args, &as_anna].concat()));

@@ -82,5 +82,6 @@ mod status;
 mod support_bundle;
 mod tls;
 mod transactions;
+mod trusted_hosts;
 mod tutorial;
 mod unattended;

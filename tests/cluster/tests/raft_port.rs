@@ -10,11 +10,13 @@ use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
 use phoenixmldb_proto::internal::raft_service_client::RaftServiceClient;
 use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
 use phoenixmldb_proto::internal::{
-    ChangeMembersRequest, Frame, FrameBatch, GetSnapshotRequest, HeartbeatRequest, NodeDescription, RegisterRequest,
+    CertifyRequest, ChangeMembersRequest, Frame, FrameBatch, GetSnapshotRequest, HeartbeatRequest, NodeDescription,
+    RegisterRequest,
 };
 use phoenixmldb_tls::{Authority, Connector, Pair, Signs, Subject, Trust, new_key};
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use phoenixmldb_types::{ClusterId, RaftId};
+use std::path::Path;
 use tonic::transport::{Channel, Endpoint};
 
 /// A connection that shows this certificate, or none.
@@ -39,6 +41,15 @@ fn told<T: std::fmt::Debug>(answer: Result<T, tonic::Status>) -> (Code, String) 
     (error.code, error.message)
 }
 
+/// A member that has lost its certificate needs no token while the cluster has no users.
+async fn no_certificate_is_signed_in_the_name_of_a_running_member(cluster: &LocalCluster, folder: &Path, id: &str) {
+    let file = folder.join("control1/tls/node.pem");
+    let (raft_id, key) = (disk(&Pair::read(&file, &file).unwrap()).0, new_key().unwrap().1.into());
+    let request = CertifyRequest { cluster_id: id.into(), node: "control1".into(), raft_id, key, ..Default::default() };
+    let answer = ControlServiceClient::new(connect(&cluster.nodes[0].peer, None)).certify(request).await;
+    assert!(told(answer).1.ends_with("did not request this certificate"));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_raft_port_answers_members_and_each_only_for_itself() {
     let _turn = turn().await;
@@ -52,8 +63,7 @@ async fn the_raft_port_answers_members_and_each_only_for_itself() {
         let login = ["--user", "anna", "--secret-file", &password, "--timeout", "60s"];
         ok(&tokio::task::block_in_place(|| cli(&at, &[args, &login].concat())))
     };
-    run(&["secure", "tls"]);
-    run(&["secure", "peers"]);
+    no_certificate_is_signed_in_the_name_of_a_running_member(&cluster, folder.path(), &cluster_id).await;
     open.add_user("anna", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
     let anna = user(&at, "anna");
     anna.add_user("bob", None, vec!["reader".into()]).await.unwrap();
@@ -74,10 +84,10 @@ async fn the_raft_port_answers_members_and_each_only_for_itself() {
     let wants_certificate = (Code::TlsRequired, "this cluster requires nodes to present a certificate".to_owned());
     until("the level holds", || async { ask(plain.clone()).await.is_err() }).await;
     assert_eq!(told(ask(plain).await), wants_certificate);
-    assert_eq!(
-        told(ask(connect(&controller, None)).await),
-        (Code::TlsRequired, "this call requires a node certificate".into())
-    );
+    let (code, message) = told(ask(connect(&controller, None)).await);
+    assert!(code == Code::TlsRequired && message.contains("needs a join token"), "{message}");
+    let heard = ControlServiceClient::new(connect(&controller, None)).heartbeat(HeartbeatRequest::default()).await;
+    assert_eq!(told(heard), (Code::TlsRequired, "this call requires a node certificate".into()));
     let other = ClusterId::parse("other").unwrap();
     let subject = Subject { cluster: other.clone(), ..node2.certificate().subject.clone().unwrap() };
     let ((key, public), now_ms) = (new_key().unwrap(), SystemClock.wall_ms());
@@ -141,8 +151,10 @@ async fn the_raft_port_answers_members_and_each_only_for_itself() {
 
     // The copy of an old key counts until the second change of the authorities.
     run(&["secure", "--new-authority"]);
-    ask(connect(&controller, Some(&node2))).await.unwrap();
+    let kept_open = connect(&controller, Some(&node2));
+    ask(kept_open.clone()).await.unwrap();
     run(&["secure", "--new-authority"]);
+    until("its open connection has ended", || async { ask(kept_open.clone()).await.is_err() }).await;
     assert!(ask(connect(&controller, Some(&node2))).await.is_err());
     ask(connect(&controller, Some(&pair("node2")))).await.unwrap();
 

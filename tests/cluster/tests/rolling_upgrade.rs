@@ -3,6 +3,7 @@
 use phoenixmldb_client::admin_v1::UpgradeView;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, IndexInfo};
 use phoenixmldb_client::{Client, ClientError};
+use phoenixmldb_cluster_tests::http::request;
 use phoenixmldb_cluster_tests::{
     LONG_TIMEOUTS, alone, cli, formed, healthy, left_to_long, ok, on_two_shards, stored, until,
 };
@@ -189,6 +190,7 @@ async fn upgrade_under_load(version: &str, held_at: Option<u32>) {
         // The variable does not affect the previous release, so it stays set throughout.
         cluster.nodes.iter_mut().for_each(|node| node.set_variable("PHOENIXMLDB_HOLD_GENERATION", "true"));
     }
+    cluster.nodes.iter_mut().for_each(|node| node.set_variable("PHOENIXMLDB_TRUSTED_PROXIES", "127.0.0.1"));
     let client = formed(&mut cluster).await;
     for container in ["drill", "pairs", "archive"] {
         client.create_container(container, ContainerOptions::default(), false).await.unwrap();
@@ -242,10 +244,15 @@ async fn upgrade_under_load(version: &str, held_at: Option<u32>) {
         until(state, || async { client.get_cluster().await.is_ok_and(|seen| seen.upgrade.is_some_and(is_reached)) })
             .await;
     };
+    let status_for = async |host: &str| {
+        request(&endpoints[0], "GET /v1/containers").header("X-Forwarded-For", host).send().await.status
+    };
     let current = sibling("phoenixmldb-server").unwrap();
     roll_out(current.clone()).await;
     if let Some(generation) = held_at {
         until_upgrade_is("held").await;
+        assert_eq!([status_for("10.0.0.7").await, status_for("203.0.113.7").await], [200, 403]);
+        until("the host is listed", || async { ok(&run(&["allow"])) == "10.0.0.7\n" }).await;
         assert!(
             ok(&run(&["status"])).contains(&format!("Upgrade: held at generation {generation}; roll back, or run:"))
         );
@@ -266,6 +273,9 @@ async fn upgrade_under_load(version: &str, held_at: Option<u32>) {
         current.version > released.version && current.state == "complete" && !current.outdated
     })
     .await;
+    until("the nodes require mutual TLS", || async { client.get_security().await.unwrap().level == "peers" }).await;
+    assert_eq!(status_for("10.0.0.8").await, 403);
+    assert_eq!(status_for("10.0.0.7").await, if held_at.is_some() { 200 } else { 403 });
     // Features behind the generation gate become available during these rounds.
     serve_rounds().await;
 

@@ -29,7 +29,7 @@ async fn a_node_that_wants_logins_is_closed_from_its_own_machine() {
     let _turn = turn().await;
     let Some(mut hosts) = Hosts::new(2) else { return skipped("network namespaces need root and `ip`") };
     let password = write_private(&hosts.folder().join("password"), PASSWORD);
-    hosts.start(1, "phoenixmldb-server --data /data/d --shards 1 --require-auth");
+    hosts.start(1, "phoenixmldb-server --data /data/d --bind :: --shards 1 --require-auth");
     until("the node is ready", || async { run(&hosts, 1, "ready").0 == 0 }).await;
     assert_ends(
         run(&hosts, 2, "-e node1 status"),
@@ -41,7 +41,7 @@ async fn a_node_that_wants_logins_is_closed_from_its_own_machine() {
     assert_ends(run(&hosts, 1, &close), 8, "add --yes");
     let short = write_private(&hosts.folder().join("short"), "secret");
     assert_ends(run(&hosts, 1, &format!("{close} --yes").replace(&password, &short)), 2, "it must be 12 to 1024 bytes");
-    assert_ends(run(&hosts, 1, "secure"), 0, "Level: open");
+    assert_ends(run(&hosts, 1, "secure"), 0, "Level: peers");
     for _ in 0..2 {
         assert_ends(run(&hosts, 1, &format!("{close} --yes")), 0, "Level: clients");
     }
@@ -68,7 +68,7 @@ async fn clients_of_a_file_without_tls_go_on_with_plain_passwords(hosts: &mut Ho
         write_private(&hosts.folder().join("server.json"), &users),
         write_private(&hosts.folder().join("password"), "U*U"),
     );
-    hosts.start(1, &format!("phoenixmldb-server --data /data/plain --shards 1 --config {config}"));
+    hosts.start(1, &format!("phoenixmldb-server --data /data/plain --bind :: --shards 1 --config {config}"));
     let whoami = format!("-e node1 whoami --user anna --secret-file {password}");
     until("anna can sign in", || async { run(hosts, 2, &format!("{whoami} --allow-plain-passwords")).0 == 0 }).await;
     assert_ends(run(hosts, 2, &whoami), 4, "not encrypted, so no password or API key was sent");

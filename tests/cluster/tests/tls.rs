@@ -1,4 +1,4 @@
-//! Encrypted connections: a port with given certificates, and an open cluster that is closed while it serves.
+//! Encrypted connections: a port with given certificates, and the mutual TLS between nodes.
 
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, Tls};
@@ -43,9 +43,6 @@ async fn one_port_serves_plain_and_encrypted_clients() {
     let [ca, certificate, key] = write_pair(folder.path());
     let (mut node, _) = small_single(folder.path()).await;
     let at = vec![node.client.clone()];
-    let error = encrypted(at.clone(), &ca).is_ready().await.unwrap_err().to_string();
-    assert!(error.contains("this port does not use TLS"), "{error}");
-
     node.stop().unwrap();
     node.add_args(&["--tls-cert", certificate.to_str().unwrap(), "--tls-key", key.to_str().unwrap()]);
     node.start().unwrap();
@@ -90,76 +87,41 @@ fn a_server_does_not_start_with_a_key_that_others_can_read() {
     assert!(code == 1 && error.contains(&format!("next: chmod 600 {key}")), "{code} {error}");
 }
 
-/// Enables a level, and returns the output. Waits while it is refused because of a node: after a restart, a heartbeat can
-/// report a plain connection that is about to be replaced.
-async fn enable_level(at: &[String], level: &str) -> String {
-    let mut last = None;
-    until(&format!("all nodes are ready for level {level}"), || {
-        let output = tokio::task::block_in_place(|| cli(at, &["secure", level, "--timeout", "60s"]));
-        let is_early = String::from_utf8_lossy(&output.stderr).contains("these nodes would be locked out");
-        last = Some(output);
-        std::future::ready(!is_early)
-    })
-    .await;
-    ok(&last.unwrap())
-}
-
-/// An open cluster under load goes to `tls` and to `peers`. At each level one node is killed. Its clients know nothing of it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_is_closed_under_load_without_a_failed_call() {
+async fn a_new_cluster_has_mutual_tls_and_keeps_it() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
+    let mut cluster = LocalCluster::split(folder.path(), 1, 3, SMALL_CLUSTER).unwrap();
     let client = formed(&mut cluster).await;
     client.create_container("drill", ContainerOptions::default(), false).await.unwrap();
-    let at = cluster.endpoints();
+    let (at, peer) = (cluster.endpoints(), cluster.nodes[0].peer.clone());
     let run = |args: &[&str]| tokio::task::block_in_place(|| cli(&at, args));
-    let (code, error) = refused(&run(&["secure", "peers"]));
-    assert!(code == 8 && error.contains("it has no certificate yet"), "{code} {error}");
-
-    for (round, level) in ["tls", "peers"].into_iter().enumerate() {
-        let load = PacedLoad::start(&client, "drill").await;
-        let shown = enable_level(&at, level).await;
-        assert!(shown.starts_with(&format!("Level: {level} ")), "{shown}");
-        let killed = &mut cluster.nodes[round];
-        killed.kill().unwrap();
-        killed.start().unwrap();
-        until_ok(&at[round], "/ready?caught-up").await;
-        healthy(&client).await;
-        load.finish().await;
-    }
-
-    // The raft port requires nodes to present a certificate.
-    let (code, error) = refused(&run(&["join", "--node-id", "node4", "--bootstrap-peer", &cluster.nodes[0].peer]));
-    assert!(code != 0 && error.contains("requires nodes to present a certificate"), "{code} {error}");
     let ca = folder.path().join("ca.crt");
     let saved = run(&["secure", "--ca", &ca.display().to_string()]);
-    assert!(ok(&saved).contains("Level: peers"));
-    assert!(String::from_utf8_lossy(&saved.stderr).contains("CA certificate written"), "{saved:?}");
+    assert!(ok(&saved).starts_with("Level: peers ") && ok(&saved).contains("unless they are named like"), "{saved:?}");
     assert!(encrypted(at.clone(), &ca).is_ready().await.unwrap(), "clients may encrypt");
+    assert!(ok(&run(&["secure", "tls"])).starts_with("Level: peers "), "asking for less changes nothing");
+    let (code, error) = refused(&run(&["secure", "tls", "--undo"]));
+    assert!(code == 8 && error.contains("cannot be turned off"), "{code} {error}");
 
-    // A node without its certificate is shut out, until the operator goes back one level.
-    cluster.nodes[2].stop().unwrap();
+    let load = PacedLoad::start(&client, "drill").await;
+    assert!(ok(&run(&["secure", "peers"])).contains("New nodes: need a join token\n"));
+    let (code, error) = refused(&run(&["join", "--node-id", "node4", "--bootstrap-peer", &peer]));
+    assert!(code != 0 && error.contains("token --for node4"), "{code} {error}");
+
+    // A node without its certificate is shut out, until the operator admits named nodes again.
+    let node3 = cluster.node("node3").unwrap();
+    node3.stop().unwrap();
     std::fs::remove_dir_all(folder.path().join("node3/tls")).unwrap();
-    cluster.nodes[2].start().unwrap();
-    // A new control leader has never heard of it.
-    let misses = |shown: &str| {
-        ["it is not responding", "no heartbeat has been received from it"].iter().any(|why| shown.contains(why))
-    };
+    node3.start().unwrap();
+    let misses = |shown: &str| shown.contains("it is not responding");
     until("the others miss it", || async { misses(&ok(&run(&["secure"]))) }).await;
     let (code, error) = refused(&run(&["secure", "--new-authority"]));
     assert!(code == 8 && error.contains("node3") && error.contains("the CA was not changed"), "{code} {error}");
-    assert!(ok(&run(&["secure", "peers", "--undo"])).contains("Level: tls"));
-    until("it has a new certificate", || async {
-        let shown = ok(&run(&["secure"]));
-        !misses(&shown) && !shown.contains("it ")
-    })
-    .await;
-    assert!(enable_level(&at, "peers").await.contains("Level: peers"));
+    assert!(ok(&run(&["secure", "peers", "--undo"])).starts_with("Level: peers "));
+    until("it has a new certificate", || async { !ok(&run(&["secure"])).contains("PROBLEM") }).await;
     healthy(&client).await;
-    assert!(ok(&run(&["secure", "peers", "--undo"])).contains("Level: tls"));
-    assert!(ok(&run(&["secure", "tls", "--undo"])).contains("Level: open"));
-    healthy(&client).await;
+    load.finish().await;
 }
 
 /// A cluster of one node, closed to nodes without a certificate. Returns it with the file that clients verify it by.
@@ -173,12 +135,6 @@ async fn closed_to_strangers(folder: &Path) -> (LocalCluster, Client, PathBuf) {
     until("the cluster is formed", || async { client.get_cluster().await.is_ok_and(|cluster| balanced(&cluster)) })
         .await;
     let run = |args: &[&str]| tokio::task::block_in_place(|| cli(&at, args));
-    let (code, error) = refused(&run(&["token", "--for", "node2"]));
-    assert!(
-        code == 8 && error.contains("this cluster is unsecured, so nodes do not need a token to join"),
-        "{code} {error}"
-    );
-    drop(ok(&run(&["secure", "tls"])));
     let ca = folder.join("ca.crt");
     drop(ok(&run(&["secure", "peers", "--ca", &ca.display().to_string()])));
     (cluster, client, ca)

@@ -94,7 +94,7 @@ async fn a_restart_restricts_keys_and_does_not_secure_the_cluster_again() {
     node.start().unwrap();
     until_caught_up(&node).await;
     let admin = admin(&node, folder);
-    admin.set_security_level("tls").await.unwrap();
+    admin.lower_security_level("peers").await.unwrap();
     admin.require_login(false).await.unwrap();
     admin.remove_user("admin").await.unwrap();
     node.stop().unwrap();
@@ -112,7 +112,7 @@ async fn a_restart_restricts_keys_and_does_not_secure_the_cluster_again() {
     assert_eq!(keys.map(|key| key.metadata().unwrap().permissions().mode() & 0o777), [0o600; 2]);
     let plain = client_without_retries(vec![node.client.clone()]);
     assert!(plain.who_am_i().await.unwrap().open);
-    assert_eq!(plain.get_security().await.unwrap().level, "tls");
+    assert_eq!(plain.get_security().await.unwrap().level, "peers");
     until("the certificate is reissued", || async { hosts(folder, "node1").contains(&"later.example.com".to_owned()) })
         .await;
 }

@@ -1,6 +1,7 @@
 //! A file or folder for each command, with its flags, its examples and what it does. [`crate::args::COMMANDS`] lists
 //! them.
 
+pub(crate) mod allow;
 pub(crate) mod application;
 pub(crate) mod audit;
 pub(crate) mod backup;

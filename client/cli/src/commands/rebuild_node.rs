@@ -12,8 +12,9 @@ use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{AcceptDataLossRequest, ClusterSnapshot, RebuildNodeResponse};
 use phoenixmldb_client::states::NodeStatus;
 use phoenixmldb_status::format::plural;
+use phoenixmldb_types::NodeName;
+use phoenixmldb_types::SecurityLevel;
 use phoenixmldb_types::intent::{AWAITS_JOIN, STARTED_EMPTY, join_command, token_steps};
-use phoenixmldb_types::{NodeName, SecurityLevel};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -26,7 +27,7 @@ Examples:
 
 Stop the node, empty its data directory, and start it with its usual command
 line, before or after this command. Its replicas are rebuilt from the other
-nodes. If the cluster uses mutual TLS, the node also needs a join token. The
+nodes. If the cluster has users, the node also needs a join token. The
 command succeeds only once the node is running again.")]
 pub(crate) struct RebuildNode {
     /// Node name; the rebuilt node keeps it
@@ -167,8 +168,10 @@ fn operator_step(cluster: &ClusterSnapshot, node: &str) -> Option<String> {
     }
     let find = |name: &str| cluster.nodes.iter().find(|known| known.name == name);
     let peer = find(&cluster.leader).map_or("HOST:5433", |leader| leader.peer_address.as_str());
-    let level = cluster.security.split(',').next().and_then(|level| level.parse::<SecurityLevel>().ok());
-    let needs_token = level.is_some_and(|level| level >= SecurityLevel::Peers);
+    let needs_token = cluster.security_details.as_ref().is_some_and(|security| {
+        !security.admits_named_nodes
+            && security.level.parse().is_ok_and(|level: SecurityLevel| level >= SecurityLevel::Peers)
+    });
     let join = join_command(node, peer);
     Some(match find(node).map_or("", |known| known.reason.as_str()) {
         STARTED_EMPTY => return None,
@@ -182,15 +185,19 @@ fn operator_step(cluster: &ClusterSnapshot, node: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use phoenixmldb_client::admin_v1::NodeView;
+    use phoenixmldb_client::admin_v1::{NodeView, SecurityView};
 
-    fn step(security: &str, reason: &str, raft_id: &str) -> Option<String> {
+    fn step(token_required: bool, reason: &str, raft_id: &str) -> Option<String> {
         let leader = NodeView { name: "node1".into(), peer_address: "node1:5433".into(), ..NodeView::default() };
         let node =
             NodeView { name: "node3".into(), reason: reason.into(), raft_id: raft_id.into(), ..NodeView::default() };
         let cluster = ClusterSnapshot {
             leader: "node1".into(),
-            security: security.into(),
+            security_details: Some(SecurityView {
+                level: "peers".into(),
+                admits_named_nodes: !token_required,
+                ..SecurityView::default()
+            }),
             nodes: vec![leader, node],
             ..ClusterSnapshot::default()
         };
@@ -211,16 +218,15 @@ mod tests {
 
     #[test]
     fn the_advice_names_only_what_is_left_to_do() {
-        assert_eq!(step("open", STARTED_EMPTY, ""), None);
-        assert_eq!(step("peers", "", "33"), None);
-        for (security, reason, expected) in [
-            ("open", "not started", [true, false]),
-            ("login; callers without one are refused", "not started", [true, false]),
-            ("tls", AWAITS_JOIN, [false, false]),
-            ("peers", "not started", [true, true]),
-            ("clients, login; callers without one are refused", AWAITS_JOIN, [false, true]),
+        assert_eq!(step(false, STARTED_EMPTY, ""), None);
+        assert_eq!(step(true, "", "33"), None);
+        for (token_required, reason, expected) in [
+            (false, "not started", [true, false]),
+            (false, AWAITS_JOIN, [false, false]),
+            (true, "not started", [true, true]),
+            (true, AWAITS_JOIN, [false, true]),
         ] {
-            let text = step(security, reason, "").unwrap();
+            let text = step(token_required, reason, "").unwrap();
             assert!(text.contains("join --node-id node3 --bootstrap-peer node1:5433"), "{text}");
             assert_eq!(["empty", "token --for node3"].map(|part| text.contains(part)), expected, "{text}");
         }

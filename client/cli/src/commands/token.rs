@@ -6,9 +6,10 @@ use crate::exit::Exit;
 use crate::global::Global;
 use phoenixmldb_types::NodeName;
 
-/// Create a join token for a secured cluster
+/// Create a join token for a new node
 ///
-/// The token admits one node and is valid for one hour.
+/// The token admits one node and is valid for one hour. A node needs none if the cluster has no users, and its name
+/// resolves to its private address and differs from a member's only in its number.
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -18,8 +19,7 @@ Examples:
 Save the token to a file, copy it to the new node's host, and pass it to join:
   phoenixmldb-cluster join --node-id node4 --bootstrap-peer node1:5433 --token-file node4.token
 
-Anyone who holds the token can join under that node name. A node that has lost
-its certificate also needs a token.")]
+Anyone who holds the token can join under that node name.")]
 pub(crate) struct Token {
     /// Name of the joining node
     #[arg(long = "for", value_name = "NODE")]

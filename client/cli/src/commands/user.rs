@@ -22,8 +22,8 @@ Examples:
   phoenixmldb-cluster user ls
 
 A cluster without users does not check permissions. Once the first user exists,
-unauthenticated clients have the anonymous role, which allows everything except
-managing users. Run phoenixmldb-cluster secure login to reject them.")]
+trusted hosts without credentials have the anonymous role, which allows everything
+except managing users. Run phoenixmldb-cluster secure login to reject them.")]
 pub(crate) enum User {
     /// Add a user; the first user must have the admin role
     #[command(after_help = "\

@@ -10,7 +10,7 @@ use phoenixmldb_proto::admin::{
     SplitShardResponse, TransferLeadershipRequest,
 };
 use phoenixmldb_proto::internal::{
-    BalanceRequest, CertifyRequest, CertifyUserRequest, ChangeAccessRequest, ChangeAccessResponse,
+    BalanceRequest, CertifyRequest, CertifyResponse, CertifyUserRequest, ChangeAccessRequest, ChangeAccessResponse,
     ControlChangeSettingsRequest, ControlFinalizeUpgradeRequest, ControlMarkRestoreRequest,
     ControlPostponeRebuildRequest, GetSnapshotRequest, InviteRequest, ReadEventsRequest, RecordBackupRequest,
     RecordCheckRequest, RecordVerbRequest, RemoveRequest, RemoveResponse, ReplaceDiskRequest, ReplaceDiskResponse,
@@ -42,7 +42,11 @@ impl ControlClient {
             "a snapshot",
             ask!(
                 self,
-                get_snapshot(GetSnapshotRequest { is_background: false, known_shards_digest: 0 }),
+                get_snapshot(GetSnapshotRequest {
+                    is_background: false,
+                    known_shards_digest: 0,
+                    joining_node: String::new()
+                }),
                 Timeouts::within(limit)
             )?
             .snapshot,
@@ -57,7 +61,7 @@ impl ControlClient {
     ) -> Result<BackgroundView, PublicError> {
         let response = ask!(
             self,
-            get_snapshot(GetSnapshotRequest { is_background: true, known_shards_digest }),
+            get_snapshot(GetSnapshotRequest { is_background: true, known_shards_digest, joining_node: String::new() }),
             Timeouts::within(limit)
         )?;
         let cluster = decode("a snapshot", response.snapshot)?;
@@ -84,10 +88,10 @@ impl ControlClient {
         raft_id: RaftId,
         names: &[String],
         key: &[u8],
-    ) -> Result<String, PublicError> {
+    ) -> Result<CertifyResponse, PublicError> {
         let node = node.to_string();
         let key = Bytes::copy_from_slice(key);
-        Ok(ask!(self, certify(CertifyRequest { node, raft_id: raft_id.0, key, names: names.to_vec() }))?.certificate)
+        ask!(self, certify(CertifyRequest { node, raft_id: raft_id.0, key, names: names.to_vec() }))
     }
 
     /// Gets a certificate for the key of a user.
@@ -112,8 +116,9 @@ impl ControlClient {
     /// Changes the security level or the authorities. The default request only reads them.
     #[boxed]
     pub async fn secure(&self, asked: &SetSecurityLevelRequest) -> Result<SecurityView, PublicError> {
-        let SetSecurityLevelRequest { level, force, new_authority, chain } = asked.clone();
-        let response = ask!(self, secure(SecureRequest { level, force, new_authority, chain }))?;
+        let SetSecurityLevelRequest { level, force, new_authority, chain, lower } = asked.clone();
+        let response =
+            ask!(self, secure(SecureRequest { level, force, new_authority, chain, lower }), Timeouts::PUBLICATION)?;
         decode("the security status", response.security)
     }
 

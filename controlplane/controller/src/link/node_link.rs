@@ -14,7 +14,7 @@ use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ClusterMap, Code, ControlRequest, ControlResponse, MapNode, RaftId, boxed};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 /// Makes a map durable, or says why it cannot.
 pub type MapStore = Arc<dyn Fn(&ClusterMap) -> Result<(), String> + Send + Sync>;
@@ -50,6 +50,8 @@ pub struct Link {
     incoming: Arc<watch::Sender<Incoming>>,
     /// The heartbeat that was sent last.
     sent: Arc<Mutex<Option<HeartbeatRequest>>>,
+    /// Ends the pause before the next heartbeat or registration.
+    news: Arc<Notify>,
 }
 
 /// Gives the addresses of a newer map to Raft. Unchanged ones are left out, because a greeting may have brought a newer
@@ -88,6 +90,7 @@ impl Link {
             has_lost_map,
             incoming: Arc::default(),
             sent: Arc::default(),
+            news: Arc::default(),
         }
     }
 
@@ -106,6 +109,19 @@ impl Link {
     #[must_use]
     pub fn client(&self) -> &Arc<ControlClient> {
         &self.client
+    }
+
+    /// Has the node report to the control leader now, because the leader may be waiting for a change on this node.
+    pub fn report_now(&self) {
+        self.news.notify_one();
+    }
+
+    async fn pause_until(&self, due: tokio::time::Instant) {
+        tokio::select! {
+            biased;
+            () = tokio::time::sleep_until(due) => {}
+            () = self.news.notified() => {}
+        }
     }
 
     /// Accepts a map if it is newer than the known one: first stores it, then publishes it.
@@ -137,16 +153,21 @@ impl Link {
             // Without it on the disk, this node would have an older map after a restart, and delete copies that it got
             // since. The next heartbeat fetches the map again.
             tracing::warn!(%error, "cannot store the cluster map; continuing with the current map");
-            // Revoked credentials must stop working even on a full disk.
-            if let Some(known) = known.filter(|known| known.access != map.access) {
-                let access = map.access.clone();
-                self.map.send_replace(Some(Arc::new(ClusterMap { access, ..ClusterMap::clone(&known) })));
+            // Revoked credentials and certificates must stop working even on a full disk.
+            if let Some(known) = known.filter(|known| known.access != map.access || known.security != map.security) {
+                let (access, security) = (map.access.clone(), map.security.clone());
+                self.map.send_replace(Some(Arc::new(ClusterMap { access, security, ..ClusterMap::clone(&known) })));
             }
             return;
         }
         self.client.update(&map);
         redirect(&self.addresses, known.as_deref(), &map);
+        // Such a change returns to its caller only when every node has confirmed it.
+        let is_awaited = known.is_some_and(|known| known.access != map.access || known.security != map.security);
         self.map.send_replace(Some(Arc::new(map)));
+        if is_awaited {
+            self.report_now();
+        }
     }
 
     /// Registers the node, and accepts the latest map.
@@ -194,7 +215,7 @@ impl Link {
         reporter.map_checked();
         // A node that has a map serves from it, and registers later, together with its heartbeats.
         while !registered && self.map.borrow().is_none() {
-            tokio::time::sleep(Duration::from_millis(HEARTBEAT_INTERVAL_MS)).await;
+            self.pause_until(tokio::time::Instant::now() + Duration::from_millis(HEARTBEAT_INTERVAL_MS)).await;
             registered = self.try_to_register(&groups, &mut *reporter).await;
         }
         tokio::join!(
@@ -294,7 +315,7 @@ impl Link {
     async fn send_heartbeats(&self, groups: &Groups, reporter: &mut dyn Reporter, mut registered: bool) {
         let mut due = tokio::time::Instant::now();
         loop {
-            tokio::time::sleep_until(due).await;
+            self.pause_until(due).await;
             due = groups.ticker().next(HEARTBEAT_INTERVAL_MS);
             let map = self.map.borrow().clone();
             let request = self.heartbeat(groups, map.as_deref(), reporter);

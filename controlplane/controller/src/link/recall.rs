@@ -24,13 +24,9 @@ pub(super) async fn recall_absentees(controller: &Controller) {
 
 /// Returns `None` if nothing answers at the address, or a release that does not know the call.
 async fn send(dialer: &dyn Dialer, recall: &Recall) -> Option<RecallResponse> {
-    // A node that has lost its disk has lost its certificate too, so a cluster that requires TLS can reach it only
-    // without. Such a call carries nothing that a greeting does not tell any caller, and it admits nobody.
-    let channel = match recall.request.needs_token {
-        true => dialer.plain_channel(&recall.address),
-        false => dialer.channel(&recall.address),
-    };
-    let mut client = ControlServiceClient::new(channel.ok()?);
+    // A node that has lost its disk has lost its certificate too, so it can be reached only without TLS. Such a call
+    // carries nothing that a greeting does not tell any caller, and it admits nobody.
+    let mut client = ControlServiceClient::new(dialer.plain_channel(&recall.address).ok()?);
     let limit = Duration::from_millis(CALL_TIMEOUT_MS);
     Some(tokio::time::timeout(limit, client.recall(recall.request.clone())).await.ok()?.ok()?.into_inner())
 }

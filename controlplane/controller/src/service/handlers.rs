@@ -1,6 +1,6 @@
 //! Turns the calls of `ControlService` into those of the controller.
 
-use super::caller::{check_sender, invalid};
+use super::caller::{check_sender, invalid, proven};
 use super::identities::Identities;
 use super::restore_marks::mark_command;
 use crate::cluster_view::events;
@@ -36,7 +36,8 @@ use phoenixmldb_proto::internal::{
 };
 use phoenixmldb_proto::internal::{SplitRequest, SplitResponse};
 use phoenixmldb_state::{Backup, ClusterState, Command, Finding};
-use phoenixmldb_types::{Code, Epoch, MapNode, NodeName, RaftId, ShardId};
+use phoenixmldb_types::trusted_hosts::TRUSTED_HOSTS_MAX;
+use phoenixmldb_types::{Code, Connection, Epoch, MapNode, NodeName, RaftId, SecurityLevel, ShardId};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -82,6 +83,20 @@ impl ControlRpc {
             let controllers = self.member.iter().flat_map(|(_, link)| link.client().addresses());
             controllers.take(1).fold(error, |error, address| error.with("leader_address", address)).into()
         })
+    }
+
+    /// Guards the calls that `join` makes, which the port also passes on from callers without a certificate.
+    async fn check_joining(
+        &self,
+        controller: &Controller,
+        by: Option<&Connection>,
+        node: &str,
+    ) -> Result<(), PublicError> {
+        let needs_certificate = controller.state().borrow().security.level >= SecurityLevel::Peers;
+        match by.filter(|_| needs_certificate && proven(by).is_none()) {
+            Some(by) => self.identities.authority()?.check_named(controller, by, node).await,
+            None => Ok(()),
+        }
     }
 }
 
@@ -165,6 +180,12 @@ impl ControlService for ControlRpc {
             plain_peers: request.plain_peers,
             plain_clients: request.plain_clients,
             anonymous_clients: request.anonymous_clients,
+            proposed_hosts: request
+                .proposed_hosts
+                .iter()
+                .flat_map(|text| text.parse())
+                .take(TRUSTED_HOSTS_MAX)
+                .collect(),
             refusals: request
                 .refusals
                 .into_iter()
@@ -192,8 +213,9 @@ impl ControlService for ControlRpc {
         &self,
         request: Request<GetSnapshotRequest>,
     ) -> Result<Response<GetSnapshotResponse>, Status> {
-        let request = request.into_inner();
+        let (_, extensions, request) = request.into_parts();
         let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        self.check_joining(&controller, extensions.get(), &request.joining_node).await?;
         Ok(Response::new(controller.shared_view(request.is_background).await?.response(request.known_shards_digest)))
     }
 
@@ -225,9 +247,10 @@ impl ControlService for ControlRpc {
     }
 
     async fn announce(&self, request: Request<AnnounceRequest>) -> Result<Response<AnnounceResponse>, Status> {
-        let request = request.into_inner();
+        let (_, extensions, request) = request.into_parts();
         let controller = self.controller(&request.cluster_id, &request.incarnation)?;
         let node = NodeName::parse(&request.node).map_err(invalid)?;
+        self.check_joining(&controller, extensions.get(), node.as_str()).await?;
         controller.propose(&Command::Announce { node, now_ms: controller.now_ms() }).await?;
         Ok(Response::new(AnnounceResponse {}))
     }
@@ -420,7 +443,8 @@ impl ControlService for ControlRpc {
             .authority()?
             .certify_member(&controller, request.extensions().get(), request.get_ref())
             .await?;
-        Ok(Response::new(CertifyResponse { certificate }))
+        let authorities = controller.state().borrow().security.node_authorities.clone();
+        Ok(Response::new(CertifyResponse { certificate, authorities }))
     }
 
     async fn certify_user(

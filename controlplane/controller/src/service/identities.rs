@@ -34,7 +34,10 @@ pub trait Identities: Send + Sync {
 /// `by` is the connection of the caller.
 #[tonic::async_trait]
 pub trait CertificateAuthority: Send + Sync {
-    /// Signs a certificate for a member.
+    /// Fails unless a caller without a certificate may join as this node.
+    async fn check_named(&self, controller: &Controller, by: &Connection, node: &str) -> Result<(), PublicError>;
+
+    /// Signs a certificate for a member, or for a node that may join.
     async fn certify_member(
         &self,
         controller: &Controller,

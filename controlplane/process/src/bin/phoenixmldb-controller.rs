@@ -84,7 +84,7 @@ impl Flags {
         let node_id = node_id.ok_or_else(missing)?;
         let ports = node.ports(&file)?;
         let peers = node.peers(&file, &node_id, ports.1, &mut notes)?;
-        let (bind, data) = (node.listens_on(&file), node.folder(&file, Some(&node_id), &mut notes));
+        let (bind, data) = (node.listens_on(&file, false), node.folder(&file, Some(&node_id), &mut notes));
         let tls = node.tls(&file)?;
         Ok(Resolved { file, settings, notes, node_id, data, bind, ports, peers, tls })
     }

@@ -5,8 +5,10 @@ use super::http::HttpRules;
 use super::proxies::trusted_proxy;
 use super::section::Section;
 use clap::builder::BoolishValueParser;
-use ipnet::IpNet;
+use phoenixmldb_types::Network;
+use phoenixmldb_types::access::Hidden;
 use serde_json::Value;
+use std::convert::Infallible;
 use std::path::PathBuf;
 
 /// The rules of one node. Flags and the file have the same ones; what either switches on is on.
@@ -39,7 +41,20 @@ pub struct CallerRules {
     pub max_connections: Option<u64>,
     /// Addresses or networks of the proxies whose X-Forwarded-For and X-Forwarded-Prefix headers are believed
     #[arg(long, env = "PHOENIXMLDB_TRUSTED_PROXIES", hide_env_values = true, value_name = "NETWORKS", value_delimiter = ',', value_parser = trusted_proxy)]
-    pub trusted_proxies: Vec<IpNet>,
+    pub trusted_proxies: Vec<Network>,
+    /// Addresses or networks that may connect without credentials, for a new or upgraded cluster; afterwards, use
+    /// phoenixmldb-cluster allow
+    #[arg(
+        long,
+        env = "PHOENIXMLDB_TRUSTED_HOSTS",
+        hide_env_values = true,
+        value_name = "NETWORKS",
+        value_delimiter = ','
+    )]
+    pub trusted_hosts: Vec<Network>,
+    /// Admit only this key, with full access regardless of users; for the temporary server of phoenixmldb-admin restore
+    #[arg(long, env = "PHOENIXMLDB_PRIVATE_KEY", hide = true, value_parser = |key: &str| Ok::<_, Infallible>(Hidden(key.to_owned())))]
+    pub private_key: Option<Hidden>,
     #[command(flatten)]
     pub http: HttpRules,
 }
@@ -58,6 +73,8 @@ impl CallerRules {
         let proxies = server.strings("trustedProxies")?;
         let networks = proxies.iter().map(|text| trusted_proxy(text)).collect::<Result<_, _>>();
         self.trusted_proxies = networks.map_err(|rule| wrong("server.trustedProxies", rule))?;
+        let hosts = server.strings("trustedHosts")?.iter().map(|text| text.parse()).collect::<Result<_, String>>();
+        self.trusted_hosts = hosts.map_err(|rule| wrong("server.trustedHosts", rule))?;
         self.max_connections = server.number("maxConnections")?;
         match self.max_connections {
             Some(0) => Err(wrong("server.maxConnections", "must be at least 1, or no client could connect")),
@@ -84,13 +101,16 @@ impl CallerRules {
             audit_writes: self.audit_writes || file.audit_writes,
             max_connections: self.max_connections.or(file.max_connections),
             trusted_proxies: if self.trusted_proxies.is_empty() { file } else { self }.trusted_proxies.clone(),
+            trusted_hosts: if self.trusted_hosts.is_empty() { file } else { self }.trusted_hosts.clone(),
+            private_key: self.private_key.clone(),
             http: self.http.over(&file.http),
         }
     }
 
     /// Each rule with its key, its flag and its value, for `config show`.
     #[must_use]
-    pub fn shown(&self) -> [(&'static str, &'static str, String); 12] {
+    pub fn shown(&self) -> [(&'static str, &'static str, String); 13] {
+        let listed = |networks: &[Network]| Vec::from_iter(networks.iter().map(ToString::to_string)).join(",");
         let auth_flag = if self.secure_with.is_some() { "secure_with" } else { "require_auth" };
         [
             ("server.tls.clientCertificates", "require_client_cert", self.require_client_cert.to_string()),
@@ -107,11 +127,8 @@ impl CallerRules {
                 "max_connections",
                 self.max_connections.map(|most| most.to_string()).unwrap_or_default(),
             ),
-            (
-                "server.trustedProxies",
-                "trusted_proxies",
-                self.trusted_proxies.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
-            ),
+            ("server.trustedProxies", "trusted_proxies", listed(&self.trusted_proxies)),
+            ("server.trustedHosts", "trusted_hosts", listed(&self.trusted_hosts)),
             ("audit.reads", "audit_reads", self.audit_reads.to_string()),
             ("audit.writes", "audit_writes", self.audit_writes.to_string()),
             ("http.hosts", "http_hosts", self.http.http_hosts.join(",")),

@@ -265,7 +265,6 @@ impl FileConfig {
             certificate: tls.text("certificate", |text| Ok(PathBuf::from(text)))?,
             key: tls.text("key", |text| Ok(PathBuf::from(text)))?,
             is_required: switch(&mut tls, "required")?,
-            open_to: None,
             join_token: None,
             names: Vec::new(),
         };

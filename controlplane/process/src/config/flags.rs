@@ -10,7 +10,7 @@ use super::file::FileConfig;
 use super::log::{LogConfig, LogFormat, log_filter, log_level};
 use super::proxies::drain_delay;
 use super::settings::{SettingFlags, check_settings, notes};
-use super::tls::{OpenTo, TlsConfig};
+use super::tls::TlsConfig;
 use crate::limits::SHUTDOWN_TIMEOUT_MS_DEFAULT;
 use crate::security::tls_names::{tls_name, tls_names};
 use phoenixmldb_types::intent::{CLIENT_PORT_DEFAULT, PEER_PORT_DEFAULT};
@@ -42,9 +42,12 @@ pub struct NodeFlags {
     /// JSON configuration file
     #[arg(long, env = "PHOENIXMLDB_CONFIG", hide_env_values = true)]
     pub config: Option<PathBuf>,
-    /// Listen address for both ports [default: ::, all IPv6 and IPv4 interfaces]
+    /// Listen address for both ports [default: ::, all IPv6 and IPv4 interfaces; 127.0.0.1 for a standalone server]
     #[arg(long, alias = "host", env = "PHOENIXMLDB_BIND", hide_env_values = true)]
     pub bind: Option<String>,
+    /// Default of --bind for a standalone server; the container image sets it, because Docker decides who reaches the port
+    #[arg(long, hide = true, env = "PHOENIXMLDB_STANDALONE_BIND")]
+    pub standalone_bind: Option<String>,
     /// Listen address for the Raft port only, such as an address on a dedicated network [default: --bind]
     #[arg(long, env = "PHOENIXMLDB_RAFT_BIND", hide_env_values = true)]
     pub raft_bind: Option<String>,
@@ -69,13 +72,9 @@ pub struct NodeFlags {
     /// Reject clients that do not use TLS, except for health checks
     #[arg(long, env = "PHOENIXMLDB_REQUIRE_TLS", hide_env_values = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub require_tls: bool,
-    /// Networks allowed to connect while the cluster is unsecured [default: near; any for data directories from 0.1.0]
-    #[arg(long, env = "PHOENIXMLDB_OPEN_TO", hide_env_values = true, value_enum)]
-    pub open_to: Option<OpenTo>,
     #[command(flatten)]
     pub callers: CallerRules,
-    /// File containing a join token, required by clusters that use mutual TLS between nodes; or a directory in which
-    /// the node looks for a file with its name
+    /// File containing a join token, or a directory in which the node looks for a file with its name
     #[arg(long, env = "PHOENIXMLDB_JOIN_TOKEN_FILE", hide_env_values = true, value_name = "FILE")]
     pub join_token_file: Option<PathBuf>,
     /// Failure domain of this node, such as a rack or availability zone; replicas are spread across zones
@@ -170,8 +169,11 @@ impl NodeFlags {
 
     /// The address that the client port listens on.
     #[must_use]
-    pub fn listens_on(&self, file: &FileConfig) -> String {
-        without_brackets(self.bind.as_ref().or(self.host.as_ref()).or(file.bind.as_ref()).map_or("::", String::as_str))
+    pub fn listens_on(&self, file: &FileConfig, is_standalone: bool) -> String {
+        let default = if is_standalone { self.standalone_bind.as_deref().unwrap_or("127.0.0.1") } else { "::" };
+        without_brackets(
+            self.bind.as_ref().or(self.host.as_ref()).or(file.bind.as_ref()).map_or(default, String::as_str),
+        )
     }
 
     /// The address that the Raft port listens on, if it is configured separately.
@@ -245,7 +247,6 @@ impl NodeFlags {
                 certificate,
                 key,
                 is_required,
-                open_to: self.open_to,
                 join_token: self.join_token(file),
                 names: tls_names(self.tls_names(file)).map_err(|rule| wrong("--tls-name", rule))?,
             }),

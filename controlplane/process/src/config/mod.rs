@@ -48,5 +48,5 @@ pub use resources::Resources;
 pub use settings::check_settings;
 pub use show::{ConfigVerb, add_recorded, run};
 pub use sources::{Given, Origin, Row, Sources};
-pub use tls::{OpenTo, TlsConfig};
+pub use tls::TlsConfig;
 pub use users::GivenAccess;

@@ -2,15 +2,6 @@
 
 use std::path::PathBuf;
 
-/// Whom ports answer that nothing else protects.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
-pub enum OpenTo {
-    /// Private networks and this machine.
-    Near,
-    /// Any address.
-    Any,
-}
-
 /// The certificate of the client port, whether clients have to use it, and a token to join with.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct TlsConfig {
@@ -18,8 +9,6 @@ pub struct TlsConfig {
     pub key: Option<PathBuf>,
     /// Clients without encryption are refused.
     pub is_required: bool,
-    /// Who may call as long as nothing protects the ports. `None`: as the folder says.
-    pub open_to: Option<OpenTo>,
     /// The file with a join token, or a directory of such files, for a node that has no certificate of its cluster yet.
     pub join_token: Option<PathBuf>,
     /// Additional DNS names and IP addresses for the certificate that the cluster issues to this node.

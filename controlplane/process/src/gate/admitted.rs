@@ -2,23 +2,30 @@
 
 use super::keys;
 use axum::http::HeaderValue;
-use phoenixmldb_access::{Call, Caller, EndpointCall, Permissions};
+use phoenixmldb_access::{Call, Caller, EndpointCall, Grant, Permissions};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_types::{Access, Code, ContainerName};
+use phoenixmldb_types::{Access, Code, Connection, ContainerName};
 use std::sync::Arc;
 
 /// A call, and the state of access control in which it was admitted.
 pub(super) struct Admitted {
     pub(super) call: Call,
     pub(super) login: Option<HeaderValue>,
+    pub(super) by: Option<Connection>,
     pub(super) access: Arc<Access>,
+    /// Its response is checked too, piece by piece.
+    pub(super) is_transfer: bool,
     /// The endpoint for which the call is made.
     pub(super) endpoint: Option<Arc<EndpointCall>>,
 }
 
 impl Admitted {
-    /// Whether the API key has been removed, or the password changed.
+    /// Whether the user has been removed or replaced, the API key removed, or the password changed.
     pub(super) fn has_lost_credential(&self, now: &Access) -> bool {
+        let since_ms = |access: &Access| Some(access.users.get(self.call.caller.user.as_ref()?)?.since_ms);
+        if since_ms(&self.access) != since_ms(now) {
+            return true;
+        }
         let login = self.login.as_ref().and_then(|login| login.to_str().ok());
         let Some((method, value)) = login.and_then(|login| login.trim().split_once(' ')) else { return false };
         if method.eq_ignore_ascii_case("bearer") {
@@ -45,9 +52,12 @@ impl Admitted {
         let before = &self.call.caller.rights;
         let Some(names) = self.call.all_noted().filter(|_| self.call.needed != Permissions::NONE) else {
             // Without the names of its containers, the call may depend on any grant.
-            return !before
-                .grants()
-                .all(|old| now.rights.has(old.permissions()) || now.rights.grants().any(|new| new == old));
+            let is_kept = |old: Grant| {
+                // The first user takes the admin permission from everybody else, which no transfer depends on.
+                let needed = if self.access.is_open() { self.call.needed } else { old.permissions() };
+                now.rights.has(needed) || now.rights.grants().any(|new| new == old)
+            };
+            return !before.grants().all(is_kept);
         };
         let mut containers = names.iter().filter(|name| ContainerName::parse(name).is_ok());
         containers
@@ -58,7 +68,8 @@ impl Admitted {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use phoenixmldb_access::{Grant, Permission, Rights};
+    use phoenixmldb_access::{Permission, Rights};
+    use phoenixmldb_types::access::User;
 
     fn caller(grants: &[&str]) -> Caller {
         let rights = Rights::of(grants.iter().map(|grant| Grant::parse(grant).unwrap()));
@@ -70,16 +81,18 @@ mod tests {
         let needed = Permissions::of(&[Permission::Put]);
         let call =
             Call { caller: Arc::new(caller(&["put:orders", "get:prices"])), needed, about: Some(Arc::default()) };
-        let mut admitted = Admitted { call, login: None, access: Arc::default(), endpoint: None };
+        let access = Arc::new(Access { users: [("anna".to_owned(), User::default())].into(), ..Access::default() });
+        let mut admitted =
+            Admitted { call, login: None, by: None, access: access.clone(), is_transfer: true, endpoint: None };
         let code = |admitted: &Admitted, grants: &[&str]| {
-            admitted.refusal(&Access::default(), Some(&caller(grants))).map(|error| error.code)
+            admitted.refusal(&access, Some(&caller(grants))).map(|error| error.code)
         };
         assert_eq!(code(&admitted, &["put:orders", "get"]), None);
         assert_eq!(code(&admitted, &["put:orders"]), Some(Code::PermissionDenied), "its container is not known yet");
         admitted.call.note_document("orders", "a.xml");
         assert_eq!(code(&admitted, &["put:order*"]), None);
         assert_eq!(code(&admitted, &["get:orders", "get:prices"]), Some(Code::PermissionDenied));
-        assert_eq!(admitted.refusal(&Access::default(), None).unwrap().code, Code::Unauthenticated);
+        assert_eq!(admitted.refusal(&access, None).unwrap().code, Code::Unauthenticated);
         admitted.login = Some(HeaderValue::from_static("Bearer pxk_removed_secret"));
         assert_eq!(code(&admitted, &["put:orders"]), Some(Code::Unauthenticated));
     }

@@ -1,5 +1,5 @@
-//! The gate of the client port: finds out who sends a request, and whether the caller may. Without users it lets everybody
-//! in.
+//! The gate of the client port: finds out who sends a request, and whether the caller may. A request without credentials
+//! must come from a trusted host, and may do everything while there are no users.
 //!
 //! ```text
 //!  request ─► what its call needs (controlplane/access) ─► who sends it (sign_in) ─┬─ may not: refusal, with what to type next
@@ -13,6 +13,7 @@
 //! |---|---|
 //! | `passage` | admits a call, and audits it when it ends |
 //! | `rules` | what this node asks of connections, and which calls its audit log has |
+//! | `hosts`, `standing` | which hosts are served without credentials |
 //! | `sign_in` | who a login belongs to |
 //! | `passwords` | hashes of passwords, and how many are computed at a time |
 //! | `keys` | keys for programs |
@@ -23,25 +24,30 @@
 
 mod admitted;
 mod delays;
+mod hosts;
 pub(crate) mod keys;
 mod passage;
 pub(crate) mod passwords;
 mod remembered;
 mod rules;
 mod sign_in;
+mod standing;
 mod streams;
 
 use crate::audit::AuditLog;
 use crate::config::{CallerRules, ProcessConfig};
 use crate::ports::http::is_grpc;
 use crate::security::node_security::NodeSecurity;
+use crate::security::proposed_hosts::ProposedHosts;
 use admitted::Admitted;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use hosts::Hosts;
 use phoenixmldb_access::audit::Entry;
 use phoenixmldb_access::{Call, Caller, Denied, EndpointCall, Need, Permission, Permissions};
+use phoenixmldb_controller::link::Link;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::RefusedCall;
 use phoenixmldb_proto::local::Admission;
@@ -51,6 +57,7 @@ use phoenixmldb_types::connection::Connection;
 use phoenixmldb_types::exposition::Family;
 use phoenixmldb_types::{Access, ClusterMap, Code, NodeName, SecurityLevel};
 use sign_in::SignIn;
+use standing::Standing;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -68,6 +75,7 @@ pub(crate) struct Gate {
     node: NodeName,
     map: watch::Receiver<Option<Arc<ClusterMap>>>,
     sign_in: Arc<SignIn>,
+    hosts: Arc<Hosts>,
     clock: Arc<dyn Clock>,
     log: AuditLog,
     refused: Arc<Refused>,
@@ -127,15 +135,17 @@ impl Gate {
     /// The gate of a node, with its audit log in `folder`.
     pub(crate) fn new(
         config: &ProcessConfig,
-        map: watch::Receiver<Option<Arc<ClusterMap>>>,
+        link: &Link,
         folder: &Path,
         security: Arc<NodeSecurity>,
+        proposed_hosts: Arc<ProposedHosts>,
     ) -> Self {
         let (node, clock, rules) = (config.node_id.clone(), config.clock.clone(), Arc::new(config.callers.clone()));
         let (log, sign_in) =
             (AuditLog::new(folder, clock.clone()), Arc::new(SignIn::new(clock.clone(), rules.clone())));
         let awaits_users = config.access.is_some();
-        Self { node, map, sign_in, clock, log, refused: Arc::default(), security, awaits_users, rules }
+        let (map, hosts) = (link.map(), Arc::new(Hosts::new(link, security.members.clone(), proposed_hosts)));
+        Self { node, map, sign_in, hosts, clock, log, refused: Arc::default(), security, awaits_users, rules }
     }
 
     /// The metrics of the gate. `silent_ms`: for how long the node has not heard from the control leader.
@@ -189,46 +199,77 @@ impl Gate {
     /// Whether a caller may read why this node is not ready: the reason names nodes and addresses.
     async fn may_know_why(&self, login: Option<&HeaderValue>, by: Option<&Connection>) -> bool {
         let monitor = Permissions::of(&[Permission::Monitor]);
-        by.is_some_and(Connection::is_local)
-            || self.sign_in.caller(&self.access(), login, by).await.is_ok_and(|caller| caller.rights.has(monitor))
+        match self.identify("/ready", &self.access(), login, by, false).await {
+            _ if by.is_some_and(Connection::is_local) => true,
+            caller => caller.is_ok_and(|caller| caller.rights.has(monitor)),
+        }
+    }
+
+    /// Who sends a request. Error: the credentials are wrong, or there are none and the host is not trusted.
+    async fn identify(
+        &self,
+        path: &str,
+        access: &Arc<Access>,
+        login: Option<&HeaderValue>,
+        by: Option<&Connection>,
+        is_public: bool,
+    ) -> Result<Arc<Caller>, PublicError> {
+        let caller = self.sign_in.caller(access, login, by).await?;
+        if caller.user.is_none() {
+            self.hosts.check(path, by, is_public).await?;
+        }
+        Ok(caller)
     }
 
     fn access(&self) -> Arc<Access> {
         self.map.borrow().as_ref().map(|map| map.access.clone()).unwrap_or_default()
     }
 
+    /// Returns a function that gives the caller of a call the rights of some later moment, or `None` if it is then
+    /// no longer let in.
+    fn present(&self, admitted: Arc<Admitted>) -> impl Fn(&Arc<Access>) -> Option<Arc<Caller>> + Send + Unpin + use<> {
+        let (sign_in, hosts) = (self.sign_in.clone(), self.hosts.clone());
+        move |access| {
+            let user = admitted.call.caller.user.as_deref().filter(|_| !access.is_open());
+            let is_trusted = || admitted.by.as_ref().is_some_and(|by| hosts.standing(by) != Standing::Stranger);
+            let caller = if access.is_open() { Some(Caller::unrestricted()) } else { sign_in.present(access, user) };
+            caller.filter(|_| user.is_some() || is_trusted())
+        }
+    }
+
     /// Ready when a caller has other rights than now, or is not let in any more.
     fn lost(&self, admitted: Arc<Admitted>) -> impl Future<Output = ()> + Send + use<> {
-        let (sign_in, mut map) = (self.sign_in.clone(), self.map.clone());
+        let (present, mut map) = (self.present(admitted.clone()), self.map.clone());
         async move {
-            let caller = &admitted.call.caller;
-            let is_other = |map: &Option<Arc<ClusterMap>>| {
-                map.as_ref().is_some_and(|map| {
-                    !map.access.is_open()
-                        && (admitted.has_lost_credential(&map.access)
-                            || sign_in.present(&map.access, caller.user.as_deref()).as_ref() != Some(caller))
-                })
-            };
+            map.mark_changed();
             // The sender lives as long as the node.
-            drop(map.wait_for(is_other).await);
+            while map.changed().await.is_ok() {
+                let Some(access) = map.borrow_and_update().as_ref().map(|map| map.access.clone()) else { continue };
+                if admitted.has_lost_credential(&access) || present(&access).as_ref() != Some(&admitted.call.caller) {
+                    return;
+                }
+            }
         }
     }
 
     /// Returns a function that says why a call must end, once it must.
     fn revocation(&self, admitted: Arc<Admitted>) -> impl Fn() -> Option<PublicError> + Send + Unpin + use<> {
-        let (sign_in, map) = (self.sign_in.clone(), self.map.clone());
+        let (present, map) = (self.present(admitted.clone()), self.map.clone());
         move || {
             let access = map.borrow().as_ref()?.access.clone();
-            if Arc::ptr_eq(&access, &admitted.access) || access.is_open() {
+            if Arc::ptr_eq(&access, &admitted.access) {
                 return None;
             }
-            let user = admitted.call.caller.user.as_deref();
-            let mut caller = sign_in.present(&access, user);
-            if let Some(endpoint) = &admitted.endpoint {
-                let admitted = caller.or_else(|| endpoint.visitor().filter(|_| user.is_none()));
+            let mut caller = present(&access);
+            let is_anonymous = admitted.call.caller.user.is_none();
+            if let Some(endpoint) = admitted.endpoint.as_ref().filter(|_| !access.is_open()) {
+                let admitted = caller.or_else(|| endpoint.visitor().filter(|_| is_anonymous));
                 caller = admitted.and_then(|caller| endpoint.run_as(&access, caller));
             }
-            admitted.refusal(&access, caller.as_deref())
+            match admitted.by.as_ref().filter(|_| caller.is_none() && is_anonymous && !access.requires_login) {
+                Some(by) => Some(standing::refusal(&access, by)),
+                None => admitted.refusal(&access, caller.as_deref()),
+            }
         }
     }
 
@@ -238,7 +279,7 @@ impl Gate {
         if !is_grpc(&request) || request.uri().path() == phoenixmldb_proto::multiplex::PATH {
             return next.run(request).await;
         }
-        let is_transfer = streams::is_transfer(request.uri().path());
+        let is_transfer = admitted.is_transfer;
         let revocation = self.revocation(admitted.clone());
         let revoked = Arc::new(OnceLock::new());
         let recorded = revoked.clone();
@@ -255,25 +296,26 @@ impl Gate {
     /// Who sends a request that needs this to a cluster with users, and what it needs on the containers that it names.
     async fn admit(
         &self,
-        needed: Need,
+        (path, needed): (&str, Need),
+        access: &Arc<Access>,
         login: Option<&HeaderValue>,
         connection: Option<&Connection>,
         endpoint: Option<&EndpointCall>,
     ) -> Result<Call, PublicError> {
         rules::check_connection(&self.rules, true, connection)?;
-        let access = self.access();
-        let mut caller = match self.sign_in.caller(&access, login, connection).await {
+        let is_public = endpoint.is_some_and(|endpoint| endpoint.is_public);
+        let mut caller = match self.identify(path, access, login, connection, is_public).await {
             Err(error) if login.is_none() => endpoint.and_then(EndpointCall::visitor).ok_or(error)?,
             caller => caller?,
         };
-        let is_public = endpoint.is_some_and(|endpoint| endpoint.is_public);
-        if let Some(by) = connection.filter(|_| caller.user.is_none() && !is_public) {
+        let anonymous = connection.filter(|_| caller.user.is_none() && !is_public);
+        if let Some(by) = anonymous {
             self.security.callers.anonymous.note(by.client().ip(), self.clock.wall_ms());
         }
         if let Some(endpoint) = endpoint {
-            caller = endpoint.run_as(&access, caller.clone()).ok_or_else(|| call_denied(&caller, endpoint))?;
+            caller = endpoint.run_as(access, caller.clone()).ok_or_else(|| call_denied(&caller, endpoint))?;
         }
-        let needed = match needed {
+        let on_containers = match needed {
             Need::Nobody | Need::Login => Permissions::NONE,
             Need::Cluster(needed) => {
                 caller.check(needed).map_err(|error| denied(&error))?;
@@ -287,7 +329,10 @@ impl Gate {
             }
             Need::Container(needed) => needed,
         };
-        Ok(Call { caller, needed, about: None })
+        if let Some(by) = anonymous.filter(|_| caller.rights.grants().next().is_some()) {
+            self.hosts.note_served((path, needed), by);
+        }
+        Ok(Call { caller, needed: on_containers, about: None })
     }
 }
 

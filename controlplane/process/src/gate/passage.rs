@@ -3,32 +3,43 @@
 use super::admitted::Admitted;
 use super::rules::{self, Audited};
 use super::sign_in::claimed_name;
-use super::{About, CALL_CHARS_MAX, Gate, streams};
+use super::standing::{Standing, effect};
+use super::{About, CALL_CHARS_MAX, Gate, keys, streams};
 use crate::ports::encryption::GET_TOKEN;
 use axum::http::{Extensions, HeaderValue};
 use phoenixmldb_access::audit::Entry;
 use phoenixmldb_access::{Call, EndpointCall, Need, Permissions};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::local::{self, Admission, Pending};
-use phoenixmldb_types::Code;
+use phoenixmldb_types::access::Hidden;
 use phoenixmldb_types::connection::Connection;
+use phoenixmldb_types::{Code, shell};
 use std::sync::{Arc, Mutex};
 use tonic::Status;
 
 pub(super) struct Passage {
     gate: Gate,
+    /// `None` for a short call to a cluster without users, which nothing can revoke.
+    admitted: Option<Arc<Admitted>>,
     /// `None` while the cluster has no users.
     secured: Option<Secured>,
 }
 
 struct Secured {
-    admitted: Arc<Admitted>,
     audited: Audited,
     /// A query finds out what it is about, and whether it may, while its result is on its way.
     is_query: bool,
-    is_transfer: bool,
     /// Taken when the call ends.
     entry: Mutex<Option<Entry>>,
+}
+
+fn check_private_key(key: &Hidden, login: Option<&HeaderValue>) -> Result<(), PublicError> {
+    let given = login.and_then(|login| login.to_str().ok()?.strip_prefix("Bearer "));
+    if given.is_some_and(|given| keys::is_equal(&keys::hash(given), &keys::hash(&key.0))) {
+        return Ok(());
+    }
+    Err(PublicError::new(Code::Unauthenticated, "this server is private to a running restore")
+        .help("wait for phoenixmldb-admin restore to finish, then start phoenixmldb-server"))
 }
 
 impl Gate {
@@ -43,30 +54,39 @@ impl Gate {
         // The gate owns the sender, so the wait cannot fail. The link limits its duration.
         let mut is_refreshed = self.security.is_access_refreshed.subscribe();
         drop(is_refreshed.wait_for(|is_refreshed| *is_refreshed).await);
-        if rules::reveals_plain_client(path, needed) {
-            self.note(extensions.get());
+        let (access, connection) = (self.access(), extensions.get::<Connection>());
+        // Only an admitted caller counts, or any scanner could keep an operator from requiring TLS.
+        let note_plain_client = || self.note(connection.filter(|_| rules::reveals_plain_client(path, needed)));
+        if let Some(key) = &self.rules.private_key {
+            check_private_key(key, login)?;
+            extensions.insert(Call::unrestricted());
+            return Ok(Passage { gate: self.clone(), admitted: None, secured: None });
         }
-        let access = self.access();
+        let is_transfer = streams::is_transfer(path);
         if access.is_open() {
-            self.check_open(needed, extensions.get())?;
+            let standing = self.admit_without_users(path, needed, connection).await.inspect_err(|error| {
+                self.ended(self.entry(path, connection), None, Some(error.code));
+            })?;
+            note_plain_client();
             let needed = if let Need::Container(needed) = needed { needed } else { Permissions::NONE };
-            extensions.insert(Call { needed, ..Call::unrestricted() });
-            return Ok(Passage { gate: self.clone(), secured: None });
+            let call = Call { needed, ..Call::unrestricted() };
+            // A guest must not receive a document that is stored while its call is running.
+            let is_transfer = is_transfer || standing != Standing::Trusted;
+            let admitted = (is_transfer || streams::is_endless(path)).then(|| {
+                let (call, by, endpoint) = (call.clone(), connection.cloned(), extensions.get().cloned());
+                Arc::new(Admitted { call, login: None, by, access, is_transfer, endpoint })
+            });
+            extensions.insert(call);
+            return Ok(Passage { gate: self.clone(), admitted, secured: None });
         }
-        let connection = extensions.get::<Connection>();
         let endpoint = extensions.get::<Arc<EndpointCall>>().cloned();
         let audited = rules::audited(&self.rules, path, needed);
         let admitted = match audited == Audited::First && self.log.is_broken() {
             true => Err(PublicError::new(Code::ReadOnly, "the audit log of this node cannot be written")
                 .help("free up disk space on this node, or connect to another node")),
-            false => self.admit(needed, login, connection, endpoint.as_deref()).await,
+            false => self.admit((path, needed), &access, login, connection, endpoint.as_deref()).await,
         };
-        let mut entry = Entry {
-            node: self.node.to_string(),
-            address: connection.map(|from| from.client().to_string()).unwrap_or_default(),
-            call: path.trim_start_matches('/').chars().take(CALL_CHARS_MAX).collect(),
-            ..Entry::default()
-        };
+        let mut entry = self.entry(path, connection);
         let mut call = match admitted {
             Ok(call) => call,
             Err(error) => {
@@ -75,21 +95,35 @@ impl Gate {
                 return Err(error);
             }
         };
-        let is_transfer = streams::is_transfer(path);
+        note_plain_client();
         call.about = (is_transfer || audited != Audited::No).then(About::default);
         if let Some(endpoint) = &endpoint {
             call.note(&endpoint.grant());
         }
         entry.user = call.caller.user.clone().unwrap_or_default();
+        let by = connection.cloned();
         extensions.insert(call.clone());
-        let admitted = Arc::new(Admitted { call, login: login.cloned(), access, endpoint });
-        let entry = Mutex::new(Some(entry));
-        let secured = Secured { admitted, audited, is_query: streams::is_query(path), is_transfer, entry };
-        Ok(Passage { gate: self.clone(), secured: Some(secured) })
+        let admitted = Some(Arc::new(Admitted { call, login: login.cloned(), by, access, is_transfer, endpoint }));
+        let secured = Secured { audited, is_query: streams::is_query(path), entry: Mutex::new(Some(entry)) };
+        Ok(Passage { gate: self.clone(), admitted, secured: Some(secured) })
+    }
+
+    fn entry(&self, path: &str, connection: Option<&Connection>) -> Entry {
+        Entry {
+            node: self.node.to_string(),
+            address: connection.map(|from| from.client().to_string()).unwrap_or_default(),
+            call: path.trim_start_matches('/').chars().take(CALL_CHARS_MAX).collect(),
+            ..Entry::default()
+        }
     }
 
     /// Error: a call is not admitted although the cluster has no users.
-    fn check_open(&self, needed: Need, connection: Option<&Connection>) -> Result<(), PublicError> {
+    async fn admit_without_users(
+        &self,
+        path: &str,
+        needed: Need,
+        connection: Option<&Connection>,
+    ) -> Result<Standing, PublicError> {
         if self.awaits_users {
             let message = "the users in the configuration file have not been loaded into the cluster yet";
             return Err(PublicError::new(Code::ControlUnavailable, message)
@@ -100,13 +134,19 @@ impl Gate {
             return Err(PublicError::new(Code::Forming, message)
                 .help("retry shortly, or use another node; check with: phoenixmldb-cluster ready"));
         }
-        rules::check_connection(&self.rules, false, connection)
+        rules::check_connection(&self.rules, false, connection)?;
+        let standing = self.hosts.check(path, connection, false).await?;
+        if let Some(by) = connection {
+            self.hosts.note_served((path, needed), by);
+        }
+        self.hosts.prepare(effect(path, needed), standing).await?;
+        Ok(standing)
     }
 }
 
 impl Passage {
     pub(super) fn admitted(&self) -> Option<&Arc<Admitted>> {
-        self.secured.as_ref().map(|secured| &secured.admitted)
+        self.admitted.as_ref()
     }
 
     /// If the other nodes no longer talk to this one, the error that sends its caller to a member. Clients may have the address
@@ -116,13 +156,13 @@ impl Passage {
         let is_shut_out = error.code == Code::IdentityMismatch || error.help == GET_TOKEN;
         let mut nodes = map.iter().filter(|_| is_shut_out).flat_map(|map| &map.nodes);
         let address = &nodes.find(|node| node.name != self.gate.node && node.data)?.client_address;
-        let help = format!("connect to a cluster member: --endpoint {address}");
+        let help = format!("connect to a cluster member: --endpoint {}", shell::word(address));
         Some(PublicError::new(Code::NotLeader, error.message.clone()).help(help).with("leader_address", address))
     }
 
     /// The line for the audit log, if the call gets one and has not had it.
     fn take_entry(&self, refused: Option<Code>) -> Option<Entry> {
-        let Secured { admitted, audited, entry, .. } = self.secured.as_ref()?;
+        let (Secured { audited, entry, .. }, admitted) = self.secured.as_ref().zip(self.admitted.as_ref())?;
         let entry = entry.lock().ok()?.take()?;
         let is_logged =
             *audited != Audited::No || matches!(refused, Some(Code::PermissionDenied | Code::Unauthenticated));
@@ -146,8 +186,8 @@ impl Passage {
 
 impl Admission for Passage {
     fn revocation(&self) -> Option<Status> {
-        let secured = self.secured.as_ref().filter(|secured| secured.is_transfer)?;
-        self.gate.revocation(secured.admitted.clone())().map(Status::from)
+        let admitted = self.admitted.as_ref().filter(|admitted| admitted.is_transfer)?;
+        self.gate.revocation(admitted.clone())().map(Status::from)
     }
 
     fn answered(&self, error: Option<Status>) -> Pending<'_, Option<Status>> {

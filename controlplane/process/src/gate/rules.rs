@@ -42,7 +42,9 @@ pub(super) fn audited(rules: &CallerRules, path: &str, needed: Need) -> Audited 
     let yes_if = |is_wanted: bool| if is_wanted { Audited::Yes } else { Audited::No };
     match needed {
         _ if path.ends_with("/ChangePassword") => Audited::First,
-        _ if path.ends_with("/RecordBackup") || path.ends_with("/RunVolumeTask") => Audited::Yes,
+        _ if ["/RecordBackup", "/RunVolumeTask", "/ExportAccess"].iter().any(|call| path.ends_with(call)) => {
+            Audited::Yes
+        }
         _ if path.ends_with("/CommitTransaction") => yes_if(rules.audit_writes),
         Need::Cluster(needed) if needed.has(Permission::Admin) => Audited::First,
         Need::Cluster(needed) => yes_if(needed.has(Permission::Operate)),

@@ -238,12 +238,15 @@ impl SignIn {
 fn user_of_certificate(access: &Access, connection: Option<&Connection>) -> Result<Option<String>, PublicError> {
     // The certificate of a proxy says nothing about its clients.
     let direct = connection.filter(|connection| connection.forwarded.is_none());
-    let Some(Identity::User(name)) = direct.and_then(|connection| connection.identity.as_ref()) else {
-        return Ok(None);
-    };
-    let name = names::name(name).ok().filter(|name| access.users.contains_key(name));
-    name.map(Some)
-        .ok_or_else(|| refuse("the user named in this certificate does not exist", "phoenixmldb-cluster login"))
+    let Some((Some(Identity::User(name)), by)) = direct.map(|by| (&by.identity, by)) else { return Ok(None) };
+    let is_holder =
+        |name: &String| access.users.get(name).is_some_and(|user| by.user_since_ms.contains(&user.since_ms));
+    names::name(name).ok().filter(is_holder).map(Some).ok_or_else(|| {
+        refuse(
+            "the user for whom this certificate was issued no longer exists",
+            "ask an administrator for a new one: phoenixmldb-cluster key certificate NAME --to NAME.pem",
+        )
+    })
 }
 
 #[cfg(test)]
@@ -261,6 +264,16 @@ mod tests {
         assert!(user_of_certificate(&Access::default(), Some(&direct)).is_err(), "the certificate is looked up");
         let forwarded = Connection { forwarded: Some(Forwarded { client: None, is_tls: true }), ..direct };
         assert_eq!(user_of_certificate(&Access::default(), Some(&forwarded)), Ok(None));
+    }
+
+    #[test]
+    fn a_certificate_is_not_valid_for_a_later_user_of_its_name() {
+        let by = Connection::tls("10.0.0.1:7".parse().unwrap(), Some(Identity::User("anna".to_owned())));
+        let by = Connection { user_since_ms: 7..=7, ..by };
+        for (since_ms, is_valid) in [(7, true), (8, false)] {
+            let users = [("anna".to_owned(), User { since_ms, ..User::default() })].into();
+            assert_eq!(user_of_certificate(&Access { users, ..Access::default() }, Some(&by)).is_ok(), is_valid);
+        }
     }
 
     /// A cluster with the user anna, and a key of hers that ends then.

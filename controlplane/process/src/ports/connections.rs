@@ -11,9 +11,9 @@ use super::proxies::TrustedProxies;
 use super::relocation::Relocation;
 use super::responses::{Patience, ResponseBody};
 use crate::limits::{
-    ACCEPT_PAUSE_MS, CONNECTION_WINDOW_BYTES, CUT_AFTER_MS, FIRST_BYTES_MS_MAX, HEADERS_BYTES_MAX, IDLE_MS_MAX,
-    LOGGED_AGAIN_AFTER_MS, MULTIPLEXED_STREAMS_MAX, PING_ANSWER_MS_MAX, PING_INTERVAL_MS, RESETS_PENDING_MAX,
-    STREAM_WINDOW_BYTES, STREAMS_MAX, UNWANTED_MS_MAX,
+    ACCEPT_PAUSE_MS, CERTIFICATE_LOOK_MS, CERTIFICATE_RETRY_MS, CONNECTION_WINDOW_BYTES, CUT_AFTER_MS,
+    FIRST_BYTES_MS_MAX, HEADERS_BYTES_MAX, IDLE_MS_MAX, LOGGED_AGAIN_AFTER_MS, MULTIPLEXED_STREAMS_MAX,
+    PING_ANSWER_MS_MAX, PING_INTERVAL_MS, RESETS_PENDING_MAX, STREAM_WINDOW_BYTES, STREAMS_MAX, UNWANTED_MS_MAX,
 };
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -25,7 +25,9 @@ use hyper_util::server::conn::auto;
 use phoenixmldb_memory::Account;
 use phoenixmldb_raft::drill_faults::Direction;
 use phoenixmldb_raft::peer_connection::{Closing, PeerStream, REQUESTS_AGENT};
+use phoenixmldb_tls::Presented;
 use phoenixmldb_types::Connection;
+use phoenixmldb_types::clock::{Clock, SystemClock};
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
@@ -193,20 +195,24 @@ async fn encrypt(
     begins: Begins,
     peer: SocketAddr,
     rules: &Encryption,
-) -> Option<(impl AsyncRead + AsyncWrite + Send + Unpin + use<>, Connection)> {
+) -> Option<(impl AsyncRead + AsyncWrite + Send + Unpin + use<>, Connection, Option<Presented>)> {
     if begins == Begins::Plain {
-        return Some((Either::Left(stream), Connection::plain(peer)));
+        return Some((Either::Left(stream), Connection::plain(peer), None));
     }
     // Without a certificate the connection is closed, by which clients know that there is no TLS here.
     let acceptor = rules.acceptor.as_ref()?;
     let opened = async {
         let accepted = acceptor.accept(stream).await;
-        let (stream, identity) =
+        let (stream, presented) =
             accepted.inspect_err(|error| tracing::debug!(%error, %peer, "TLS handshake failed")).ok()?;
         // As without encryption, the timeouts of the protocols begin only after the first bytes.
         let mut stream = BufReader::with_capacity(HTTP2.len(), stream);
         stream.fill_buf().await.ok()?;
-        Some((Either::Right(stream), Connection::tls(peer, identity)))
+        let mut connection = Connection::tls(peer, presented.as_ref().and_then(Presented::identity).cloned());
+        if let Some(presented) = &presented {
+            connection.user_since_ms = presented.user_since_ms();
+        }
+        Some((Either::Right(stream), connection, presented))
     };
     tokio::time::timeout(ms(FIRST_BYTES_MS_MAX), opened).await.unwrap_or(None)
 }
@@ -277,6 +283,20 @@ impl Server {
         drop(self.encryption.clone().wait_for(holds).await);
     }
 
+    /// Waits until the certificate of a caller has expired, or its CA is no longer trusted.
+    async fn until_distrusted(&self, presented: Option<&Presented>) {
+        let Some(presented) = presented else { return std::future::pending().await };
+        let mut rules = self.encryption.clone();
+        while rules.borrow_and_update().trusts(presented) {
+            let left_ms = presented.certificate.ends_ms.saturating_sub(SystemClock.wall_ms());
+            // The clock may jump, or differ from that of the cluster, by which the certificate is judged.
+            let pause = ms(left_ms.clamp(CERTIFICATE_RETRY_MS, CERTIFICATE_LOOK_MS));
+            if let Ok(Err(_)) = tokio::time::timeout(pause, rules.changed()).await {
+                return;
+            }
+        }
+    }
+
     /// Waits until a connection has to close gracefully: any when the port stops, and one with HTTP/2 when it begins to
     /// drain. A connection that is opened during the drain stays, or its client would reconnect for every call.
     async fn until_closing(&self, is_http2: &AtomicBool) {
@@ -304,7 +324,7 @@ impl Server {
         let rules = self.encryption.borrow().clone();
         let encrypted =
             encrypt(PeerStream::new(stream, direction).movable(relocation.has_moved()), begins, peer, &rules);
-        let Some((stream, came_by)) = encrypted.await else { return };
+        let Some((stream, came_by, presented)) = encrypted.await else { return };
         let (server, kept) = (self.clone(), came_by.clone());
         let (close, closing) = watch::channel(false);
         let multiplexing = Multiplexing { closing, streams: Arc::new(Semaphore::new(MULTIPLEXED_STREAMS_MAX)) };
@@ -327,23 +347,32 @@ impl Server {
             server.answer(request, &came_by, &hang_up)
         });
         let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service));
-        let ended = tokio::select! {
-            ended = connection.as_mut() => ended,
-            () = is_stalled.notified() => Ok(()),
-            () = self.until_closing(&is_http2) => {
-                close.send_replace(true);
-                connection.as_mut().graceful_shutdown();
-                connection.await
+        let served = async {
+            tokio::select! {
+                ended = connection.as_mut() => ended,
+                () = is_stalled.notified() => Ok(()),
+                () = self.until_closing(&is_http2) => {
+                    close.send_replace(true);
+                    connection.as_mut().graceful_shutdown();
+                    connection.as_mut().await
+                }
+                () = self.until_rules(|now| now.outdates(&rules, self.users, &kept)) => {
+                    close.send_replace(true);
+                    connection.as_mut().graceful_shutdown();
+                    // Streams that never end are cut: their caller opens new ones in the way that is wanted now.
+                    let cut = async {
+                        self.until_rules(|now| !now.keeps(self.users, &kept)).await;
+                        tokio::time::sleep(ms(UNWANTED_MS_MAX)).await;
+                    };
+                    tokio::select! { ended = connection.as_mut() => ended, () = cut => Ok(()) }
+                }
             }
-            () = self.until_rules(|now| now.outdates(&rules, self.users, &kept)) => {
-                close.send_replace(true);
-                connection.as_mut().graceful_shutdown();
-                // Streams that never end are cut: their caller opens new ones in the way that is wanted now.
-                let cut = async {
-                    self.until_rules(|now| !now.keeps(self.users, &kept)).await;
-                    tokio::time::sleep(ms(UNWANTED_MS_MAX)).await;
-                };
-                tokio::select! { ended = connection => ended, () = cut => Ok(()) }
+        };
+        let ended = tokio::select! {
+            ended = served => ended,
+            () = self.until_distrusted(presented.as_ref()) => {
+                tracing::info!(%peer, "closing a connection whose certificate has expired or is no longer trusted");
+                Ok(())
             }
         };
         if let Err(error) = ended {

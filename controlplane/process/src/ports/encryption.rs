@@ -2,20 +2,20 @@
 //!
 //! | caller | client port | raft port |
 //! |---|---|---|
-//! | plain, where that is allowed | everything | everything |
-//! | plain, where it is not | the health of the node | nothing |
-//! | without a certificate, where one is needed | everything | greetings |
-//! | with a join token, where a certificate is needed | everything | greetings, and a certificate |
+//! | plain, where that is allowed | everything | everything, from private networks and members |
+//! | plain, where it is not | the health of the node | the calls of a joining node, if named nodes are admitted |
+//! | without a certificate, where one is needed | everything | the calls of a joining node |
 //! | a node of the cluster | everything | everything |
 //! | a node that was removed | | nothing |
 
 use super::http::is_api_path;
+use crate::security::member_hosts::MemberHosts;
 use axum::body::Body;
 use axum::http::{Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_tls::Acceptor;
+use phoenixmldb_tls::{Acceptor, Presented};
 use phoenixmldb_types::{Code, Connection, Identity, RaftId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,9 +28,14 @@ const PLAIN: &[&str] = &["/health", "/live", "/ready", "/grpc.health.v1.Health/C
 pub(crate) const GET_TOKEN: &str =
     "on a member, run: phoenixmldb-cluster token --for NODE; then start the new node with the token";
 
-/// What a caller without a certificate may ask a raft port that wants one. `Certify` refuses those without a join token.
-const STRANGERS: &[&str] =
-    &["/phoenixmldb.internal.v1.ControlService/Hello", "/phoenixmldb.internal.v1.ControlService/Certify"];
+/// What a caller without a certificate may ask a Raft port that requires one. Except for greetings, the controller checks
+/// that the caller may join.
+const STRANGERS: &[&str] = &[
+    "/phoenixmldb.internal.v1.ControlService/Hello",
+    "/phoenixmldb.internal.v1.ControlService/Certify",
+    "/phoenixmldb.internal.v1.ControlService/Announce",
+    "/phoenixmldb.internal.v1.ControlService/GetSnapshot",
+];
 
 /// Whether the caller has the certificate of a node.
 fn is_node(by: &Connection) -> bool {
@@ -50,21 +55,29 @@ pub struct Encryption {
     pub acceptor: Option<Acceptor>,
     /// Plain callers are refused, and on the raft port also those without a certificate.
     pub is_required: bool,
-    /// Nothing else protects the port: only private networks are answered.
-    pub is_near_only: bool,
+    /// A node without a join token may ask for a certificate. It knows no CA yet, so it cannot use TLS.
+    pub admits_named_nodes: bool,
+    /// They may use the Raft port without a certificate, like the hosts of private networks.
+    pub members: Arc<MemberHosts>,
     /// Disks of nodes that were removed from the cluster.
     pub removed: Arc<BTreeSet<RaftId>>,
 }
 
 impl Encryption {
+    fn is_neighbor(&self, by: &Connection) -> bool {
+        by.is_near() || self.members.contains(by.remote.ip())
+    }
+
+    /// Whether the certificates with which a connection was opened still hold.
+    pub(super) fn trusts(&self, presented: &Presented) -> bool {
+        self.acceptor.as_ref().is_some_and(|acceptor| acceptor.trusts(presented))
+    }
+
     /// Why a caller gets no answer to anything. `None`: it depends on the request.
     fn refuses(&self, users: Users, by: &Connection) -> Option<PublicError> {
-        if self.is_near_only && !by.is_near() {
-            let message = format!(
-                "this cluster is unsecured and accepts connections from private networks only, not from {}",
-                by.client().ip()
-            );
-            let help = "secure the cluster: phoenixmldb-cluster secure; or start the node with --open-to any";
+        if users == Users::Nodes && !self.is_required && !is_node(by) && !self.is_neighbor(by) {
+            let message = format!("{} is neither on a private network nor a peer of this node", by.remote.ip());
+            let help = "list it in --peers on every initial node, or join it with a token once the cluster has formed";
             return Some(PublicError::new(Code::PermissionDenied, message).help(help));
         }
         match &by.identity {
@@ -105,6 +118,11 @@ impl Encryption {
         let path = request.uri().path();
         let error = match (self.refuses(users, by), users) {
             (Some(_), Users::Clients) if !by.is_tls && PLAIN.contains(&path) => return None,
+            (Some(_), Users::Nodes)
+                if !by.is_tls && self.admits_named_nodes && STRANGERS.contains(&path) && self.is_neighbor(by) =>
+            {
+                return None;
+            }
             (Some(error), _) => error,
             (None, Users::Nodes) if self.is_required && !is_node(by) && !STRANGERS.contains(&path) => {
                 let message = "this call requires a node certificate";
@@ -172,22 +190,24 @@ mod tests {
     }
 
     #[test]
-    fn an_open_port_answers_private_networks_only() {
-        let open = Encryption { is_near_only: true, ..Encryption::default() };
-        let (near, far) = (Connection::plain("[::ffff:10.0.0.1]:7".parse().unwrap()), "8.8.8.8:7".parse().unwrap());
-        let (far, encrypted) = (Connection::plain(far), Connection::tls(far, None));
-        let grpc = Request::builder().uri("/x").header(header::CONTENT_TYPE, "application/grpc").body(()).unwrap();
-        let page = Request::builder().uri("/metrics").body(()).unwrap();
-        let health = Request::builder().uri("/health").body(()).unwrap();
-        for users in [Users::Clients, Users::Nodes] {
-            assert!(open.refuse(users, &near, &page).is_none());
-            assert_eq!(open.refuse(users, &encrypted, &page).unwrap().status(), StatusCode::FORBIDDEN);
-            let refused = open.refuse(users, &far, &grpc).unwrap();
-            let refused = tonic::Status::from_header_map(refused.headers()).unwrap();
-            assert_eq!(PublicError::from(&refused).code, Code::PermissionDenied);
+    fn a_node_without_a_certificate_must_be_private_or_a_peer() {
+        let bootstrapping = Encryption::default();
+        bootstrapping.members.add(&["198.51.100.2:5433".to_owned()]);
+        let secured = Encryption { is_required: true, admits_named_nodes: true, ..bootstrapping.clone() };
+        let raft = "/phoenixmldb.internal.v1.RaftService/Exchange";
+        for (from, expected) in
+            [("10.0.0.1:7", [true, true, false]), ("198.51.100.2:7", [true, true, false]), ("8.8.8.8:7", [false; 3])]
+        {
+            let serves = |(rules, path): (&Encryption, &str)| {
+                let request = Request::builder().uri(path).body(()).unwrap();
+                rules.refuse(Users::Nodes, &Connection::plain(from.parse().unwrap()), &request).is_none()
+            };
+            assert_eq!(
+                [(&bootstrapping, raft), (&secured, STRANGERS[1]), (&secured, raft)].map(serves),
+                expected,
+                "{from}"
+            );
         }
-        assert!(open.refuse(Users::Clients, &far, &health).is_none(), "load balancers ask from anywhere");
-        assert!(Encryption::default().refuse(Users::Clients, &far, &page).is_none());
     }
 
     #[tokio::test]

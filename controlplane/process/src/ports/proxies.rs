@@ -4,21 +4,21 @@
 //! So the list is read from the right, and the first address that is not a trusted proxy is the client.
 
 use axum::http::HeaderMap;
-use ipnet::IpNet;
 use phoenixmldb_proto::FORWARDED_PREFIX;
-use phoenixmldb_types::Connection;
 use phoenixmldb_types::connection::Forwarded;
+use phoenixmldb_types::{Connection, Network};
 use std::net::{IpAddr, SocketAddr};
 
 const FORWARDED_FOR: &str = "x-forwarded-for";
 const FORWARDED_PROTO: &str = "x-forwarded-proto";
 
 /// Each of these shows that a request has passed through a proxy.
-const SIGNS_OF_PROXY: [&str; 5] = [FORWARDED_FOR, FORWARDED_PROTO, FORWARDED_PREFIX, "forwarded", "x-real-ip"];
+const SIGNS_OF_PROXY: [&str; 7] =
+    [FORWARDED_FOR, FORWARDED_PROTO, FORWARDED_PREFIX, "forwarded", "via", "x-forwarded-host", "x-real-ip"];
 
 /// The peers whose `X-Forwarded-*` headers are believed.
 #[derive(Clone, Default)]
-pub(crate) struct TrustedProxies(pub(crate) Vec<IpNet>);
+pub(crate) struct TrustedProxies(pub(crate) Vec<Network>);
 
 /// The comma-separated entries of all lines of a header. They stay bytes, so that whatever a client has put on a line
 /// cannot make the proxy's entry unreadable.
@@ -37,7 +37,7 @@ fn address(entry: &[u8]) -> Option<IpAddr> {
 
 impl TrustedProxies {
     fn contains(&self, address: IpAddr) -> bool {
-        self.0.iter().any(|network| network.contains(&address))
+        self.0.iter().any(|network| network.contains(address))
     }
 
     /// `None` if the entry that should name the client is not an address.
@@ -60,10 +60,10 @@ impl TrustedProxies {
         if !self.contains(connection.remote.ip()) {
             headers.remove(FORWARDED_PREFIX);
             // A proxy on this host that is listed as 127.0.0.1 may connect from ::1. Its clients must not become local.
-            let has_local_proxy = self.0.iter().any(|network| network.addr().is_loopback());
+            let has_local_proxy = self.0.iter().any(|network| network.first().is_loopback());
             let is_local_proxy = is_forwarded && has_local_proxy && connection.remote.ip().is_loopback();
             let forwarded = is_local_proxy.then_some(Forwarded { client: None, is_tls: false });
-            return Connection { forwarded, ..connection.clone() };
+            return Connection { forwarded, has_unlisted_proxy: is_forwarded, ..connection.clone() };
         }
         let forwarded = is_forwarded.then(|| Forwarded {
             client: self.client(headers),
@@ -115,9 +115,16 @@ mod tests {
     }
 
     #[test]
-    fn the_headers_of_an_untrusted_peer_have_no_effect() {
+    fn the_headers_of_an_unlisted_proxy_only_hide_the_origin() {
         let direct = Connection::plain("10.2.0.1:7".parse().unwrap());
-        assert_eq!(resolve("10.2.0.1:7", &[b"127.0.0.1"], Some("https")), direct);
+        let relayed = resolve("10.2.0.1:7", &[b"127.0.0.1"], Some("https"));
+        assert_eq!((relayed.origin(), relayed), (None, Connection { has_unlisted_proxy: true, ..direct }));
+        for sign in SIGNS_OF_PROXY {
+            let mut headers = HeaderMap::from_iter([(sign.parse().unwrap(), HeaderValue::from_static("x"))]);
+            let by =
+                TrustedProxies::default().resolve(&Connection::plain("127.0.0.1:7".parse().unwrap()), &mut headers);
+            assert!(!by.is_local() && by.origin().is_none(), "{sign}");
+        }
         for (peer, is_kept) in [("10.2.0.1:7", false), ("10.1.0.1:7", true)] {
             let mut headers = HeaderMap::new();
             headers.insert(FORWARDED_PREFIX, HeaderValue::from_static("/db"));

@@ -320,6 +320,7 @@ impl ClusterService for AdminRpc {
         let text = match asked.chain {
             Some(_) => "secure --chain".to_owned(),
             None if asked.new_authority => "secure --new-authority".to_owned(),
+            None if asked.lower => format!("secure --undo, to level {}", asked.level),
             None => format!("secure {}", asked.level),
         };
         let verb = Verb::new(&request, "security", text);

@@ -3,15 +3,17 @@
 
 use super::identities::NodeIdentity;
 use crate::forming::greeting::hello_to_wire;
-use crate::greet::hello;
+use crate::greet::hello_with;
+use crate::security::admission;
 use crate::security::signer::host;
 use crate::security::tls_names::tls_names;
 use phoenixmldb_controller::Controller;
+use phoenixmldb_controller::peers::{Dialer, PlainDialer, TcpDialer};
 use phoenixmldb_controller::service::{CertificateAuthority, proven};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::SecurityView;
 use phoenixmldb_proto::internal::{CertifyRequest, SecureRequest};
-use phoenixmldb_state::{ClusterState, Command};
+use phoenixmldb_state::{AWAIT_AUTHORITY, ClusterState, Command, Level};
 use phoenixmldb_tls::{Certificate, Chain, fingerprint};
 use phoenixmldb_types::{Code, Connection, Identity, MapNode, NEWCOMER, NodeName, RaftId, SecurityLevel};
 use std::collections::BTreeSet;
@@ -65,6 +67,14 @@ fn check_hosts(state: &ClusterState, chain: &str) -> Result<(), PublicError> {
 
 #[phoenixmldb_types::boxed]
 impl CertificateAuthority for NodeIdentity {
+    async fn check_named(&self, controller: &Controller, by: &Connection, node: &str) -> Result<(), PublicError> {
+        let state = controller.state().borrow().clone();
+        admission::check(&state, &self.members, (node, by.remote.ip()), &self.raft_address()).await?;
+        // Only the leader knows for certain that the cluster still has no users. No stranger gets this far.
+        controller.confirm_leader().await?;
+        admission::check_tokens_optional(&controller.state().borrow(), node, &self.raft_address())
+    }
+
     async fn certify_member(
         &self,
         controller: &Controller,
@@ -79,21 +89,25 @@ impl CertificateAuthority for NodeIdentity {
             let (of, now_ms) = ((cluster, &state.security), controller.now_ms());
             return self.signer()?.sign_newcomer(of, (name, raft_id), &request.key, now_ms);
         }
+        let is_mutual = state.security.level >= SecurityLevel::Peers;
+        let stranger = by.filter(|_| is_mutual && proven(by).is_none());
         let member = state.by_raft_id(raft_id).filter(|node| node.name.as_str() == request.node).cloned();
         let Some(member) = member else {
-            return Err(refused(format!("{} is not a member with this disk", request.node)));
+            return match stranger {
+                Some(by) => self.admit(controller, by, request).await,
+                None => Err(refused(format!("{} is not a member with this disk", request.node))),
+            };
         };
-        if proven(by) != Some(raft_id) {
-            if state.security.level >= SecurityLevel::Peers {
-                return Err(refused(format!("the certificate of {} is missing or has expired", member.name)).help(
-                    format!(
-                        "on another member, run: phoenixmldb-cluster token --for {}; then start this node with the \
-                         token",
-                        member.name
-                    ),
-                ));
+        if stranger.is_some() {
+            // The leader is not asked, because there may be none until this member is back.
+            admission::check_tokens_optional(&state, &request.node, &self.raft_address())?;
+            self.check_asks(&PlainDialer, &member.peer_address, request).await?;
+            tracing::info!("{} has no valid certificate, and gets a new one", member.name);
+        } else if proven(by) != Some(raft_id) {
+            if is_mutual {
+                return Err(refused(format!("only {} can request its certificate", member.name)));
             }
-            self.check_asks(&member, &request.key).await?;
+            self.check_asks(&TcpDialer::default(), &member.peer_address, request).await?;
         }
         let Some((cluster, _)) = &state.identity else { return Err(forming()) };
         let names = tls_names(&request.names).map_err(|rule| PublicError::new(Code::InvalidArgument, rule))?;
@@ -110,21 +124,21 @@ impl CertificateAuthority for NodeIdentity {
         let state = controller.state().borrow().clone();
         if proven(by).is_none_or(|disk| state.by_raft_id(disk).is_none()) {
             let message = "client certificates require TLS between nodes";
-            return Err(PublicError::new(Code::Refused, message).help("phoenixmldb-cluster secure tls"));
+            return Err(PublicError::new(Code::Refused, message).help(AWAIT_AUTHORITY));
         }
-        if !state.access.users.contains_key(user) {
+        let Some(since_ms) = state.access.users.get(user).map(|user| user.since_ms) else {
             let message = format!("user {user:?} does not exist");
             return Err(PublicError::new(Code::InvalidArgument, message).help("phoenixmldb-cluster user ls"));
-        }
+        };
         let Some((cluster, _)) = &state.identity else { return Err(forming()) };
-        self.signer()?.sign_user((cluster, &state.security), user, key, controller.now_ms())
+        self.signer()?.sign_user((cluster, &state.security), (user, since_ms), key, controller.now_ms())
     }
 
     fn invite_node(&self, controller: &Controller, by: Option<&Connection>, node: &str) -> Result<String, PublicError> {
         let name = NodeName::parse(node).map_err(|error| PublicError::new(Code::InvalidArgument, error.to_string()))?;
         let state = controller.state().borrow().clone();
         if state.security.node_authorities.is_empty() {
-            let message = "this cluster is unsecured, so nodes do not need a token to join";
+            let message = "this cluster has no certificate authority yet, so nodes do not need a token to join";
             return Err(PublicError::new(Code::Refused, message)
                 .help(format!("phoenixmldb-cluster join --node-id {name} --bootstrap-peer HOST:5433")));
         }
@@ -149,41 +163,87 @@ impl CertificateAuthority for NodeIdentity {
     async fn secure(&self, controller: &Controller, request: &SecureRequest) -> Result<SecurityView, PublicError> {
         match &request.chain {
             Some(chain) => self.set_chain(controller, chain).await,
-            None if request.new_authority => self.replace_authorities(controller).await,
-            None => self.change_security(controller, &request.level, request.force).await,
+            None if request.new_authority => self.replace_authorities(controller, request.force).await,
+            None if request.level.is_empty() => self.security_view(controller).await,
+            None => self.change_level(controller, request).await,
         }
     }
 }
 
 impl NodeIdentity {
+    fn raft_address(&self) -> String {
+        self.own_greeting().member.peer_address
+    }
+
+    /// Signs the first certificate of a node that has no join token.
+    async fn admit(
+        &self,
+        controller: &Controller,
+        by: &Connection,
+        request: &CertifyRequest,
+    ) -> Result<String, PublicError> {
+        let name = NodeName::parse(&request.node)
+            .map_err(|error| PublicError::new(Code::InvalidArgument, error.to_string()))?;
+        // The control group may need a first member that is late for its quorum.
+        let voter =
+            controller.group().status().voters.remove(&request.raft_id).filter(|voter| voter.name == request.node);
+        if let Some(voter) = &voter {
+            admission::check_tokens_optional(&controller.state().borrow(), &request.node, &self.raft_address())?;
+            self.check_asks(&PlainDialer, &voter.address, request).await?;
+        } else {
+            self.check_named(controller, by, &request.node).await?;
+        }
+        let (state, now_ms) = (controller.state().borrow().clone(), controller.now_ms());
+        check_newcomer(&state, &name, request)?;
+        let Some((cluster, _)) = &state.identity else { return Err(forming()) };
+        let node = (&name, RaftId(request.raft_id));
+        let certificate = self.signer()?.sign_newcomer((cluster, &state.security), node, &request.key, now_ms)?;
+        if voter.is_none() {
+            let (subject, text) = (name.to_string(), format!("admitted from {} without a join token", by.remote.ip()));
+            let by = "control".to_owned();
+            controller.propose(&Command::Record { level: Level::Info, subject, text, by, now_ms }).await?;
+        }
+        Ok(certificate)
+    }
+
     /// Asks a member at its address whether it wants a certificate for this key. Otherwise anybody could get one in its name.
-    async fn check_asks(&self, member: &MapNode, key: &[u8]) -> Result<(), PublicError> {
-        let greeting = hello_to_wire(&self.own_greeting());
-        let answer = hello(&member.peer_address, greeting).await;
+    async fn check_asks(
+        &self,
+        dialer: &dyn Dialer,
+        address: &str,
+        request: &CertifyRequest,
+    ) -> Result<(), PublicError> {
+        let CertifyRequest { node, raft_id, key, .. } = request;
+        let answer = hello_with(dialer, address, hello_to_wire(&self.own_greeting())).await;
         let answer = answer.map_err(|unanswered| {
             let why = unanswered.error.message;
-            PublicError::new(Code::ControlUnavailable, format!("{} is not responding: {why}", member.name))
+            PublicError::new(Code::ControlUnavailable, format!("{node} is not responding: {why}"))
         })?;
-        let is_member = answer.sender.is_some_and(|sender| sender.raft_id == member.raft_id.0);
+        let is_member = answer.sender.is_some_and(|sender| sender.raft_id == *raft_id);
         if is_member && !key.is_empty() && answer.wanted_key == key {
             return Ok(());
         }
-        Err(refused(format!("{} at {} did not request this certificate", member.name, member.peer_address)))
+        Err(refused(format!("{node} at {address} did not request this certificate")))
     }
 
-    /// Changes the level if one is given. Returns how closed the cluster is then.
-    async fn change_security(
+    async fn change_level(
         &self,
         controller: &Controller,
-        level: &str,
-        force: bool,
+        request: &SecureRequest,
     ) -> Result<SecurityView, PublicError> {
-        if !level.is_empty() {
-            let level: SecurityLevel =
-                level.parse().map_err(|rule: String| PublicError::new(Code::InvalidArgument, rule))?;
+        let level: SecurityLevel =
+            request.level.parse().map_err(|rule: String| PublicError::new(Code::InvalidArgument, rule))?;
+        if request.lower {
+            controller.lower_security_level(level).await?;
+        } else {
             self.make_authorities(controller, level).await?;
-            controller.set_security_level(level, force).await?;
+            controller.raise_security_level(level, request.force).await?;
         }
+        self.security_view(controller).await
+    }
+
+    /// The controller's view, with what the certificates of the authorities say.
+    async fn security_view(&self, controller: &Controller) -> Result<SecurityView, PublicError> {
         let mut view = controller.security().await?;
         let state = controller.state().borrow().clone();
         if let (Some(newest), Some((cluster, _))) = (state.security.node_authorities.first(), &state.identity) {
@@ -203,7 +263,7 @@ impl NodeIdentity {
         let (newest, now_ms) =
             (controller.state().borrow().security.node_authorities.first().cloned(), controller.now_ms());
         let no_authority = || refused("the cluster has no certificate authority yet".to_owned());
-        let newest = newest.ok_or_else(|| no_authority().help("phoenixmldb-cluster secure tls"))?;
+        let newest = newest.ok_or_else(|| no_authority().help(AWAIT_AUTHORITY))?;
         let chain = if text.is_empty() {
             Ok(String::new())
         } else {
@@ -218,22 +278,25 @@ impl NodeIdentity {
         let state = controller.state().borrow().clone();
         check_hosts(&state, &chain)?;
         controller.propose(&Command::SetChain { chain, now_ms }).await?;
-        self.change_security(controller, "", false).await
+        self.security_view(controller).await
     }
 
     /// Makes new authorities, which take the place of those that the cluster has. Nodes get certificates from them by
     /// themselves.
-    async fn replace_authorities(&self, controller: &Controller) -> Result<SecurityView, PublicError> {
+    async fn replace_authorities(&self, controller: &Controller, force: bool) -> Result<SecurityView, PublicError> {
         controller.check_new_authorities().await?;
         let state = controller.state().borrow().clone();
-        if !self.signer()?.is_ready(&state.security) {
-            let message =
-                "the cluster has no certificate authority to rotate, or this controller has not received it yet";
-            return Err(refused(message.to_owned()));
+        if state.security.node_authorities.is_empty() {
+            return Err(refused("the cluster has no certificate authority to rotate".to_owned()));
+        }
+        if !force && !self.signer()?.is_ready(&state.security) {
+            return Err(refused("the control leader does not have the key of the CA".to_owned()).help(
+                "start all controllers and retry; if the key is lost, add --yes, and give every client the new CA certificate",
+            ));
         }
         let Some((cluster, _)) = &state.identity else { return Err(forming()) };
         controller.trust_authorities(self.signer()?.make((cluster, &state.security), controller.now_ms())?).await?;
-        self.change_security(controller, "", false).await
+        self.security_view(controller).await
     }
 
     /// Makes the authorities of the cluster when it is closed for the first time.
@@ -248,8 +311,7 @@ impl NodeIdentity {
             return Ok(());
         }
         let Some((cluster, _)) = &state.identity else { return Err(forming()) };
-        controller.trust_authorities(self.signer()?.make((cluster, &state.security), controller.now_ms())?).await?;
-        Ok(())
+        controller.trust_authorities(self.signer()?.first(cluster, controller.now_ms())?).await
     }
 }
 

@@ -4,6 +4,7 @@ use crate::forming::decide::incarnation_conflict;
 use crate::forming::duplicate::Claim;
 use crate::forming::greeting::{Hello, describe, hello_from_wire, hello_to_wire};
 use crate::forming::greeting_state::GreetingState;
+use crate::security::member_hosts::MemberHosts;
 use crate::security::signer::Signer;
 use parking_lot::Mutex;
 use phoenixmldb_proto::PublicError;
@@ -37,6 +38,7 @@ pub(crate) struct NodeIdentity {
     map: watch::Receiver<Option<Arc<ClusterMap>>>,
     /// `None` until the node belongs to a cluster.
     signer: Option<Signer>,
+    pub(super) members: Arc<MemberHosts>,
     /// The last log line about a node that could not be reached: such nodes try to register again and again.
     pub(super) unreachable: Mutex<String>,
 }
@@ -45,12 +47,24 @@ impl NodeIdentity {
     /// For a node without a cluster.
     #[must_use]
     pub(crate) fn forming(own: GreetingState, rejections: Rejections) -> Self {
-        Self { own, rejections, map: watch::channel(None).1, signer: None, unreachable: Mutex::default() }
+        Self {
+            own,
+            rejections,
+            map: watch::channel(None).1,
+            signer: None,
+            members: Arc::default(),
+            unreachable: Mutex::default(),
+        }
     }
 
     #[must_use]
-    pub(crate) fn of_member(self, signer: Signer, map: watch::Receiver<Option<Arc<ClusterMap>>>) -> Self {
-        Self { map, signer: Some(signer), ..self }
+    pub(crate) fn of_member(
+        self,
+        signer: Signer,
+        members: Arc<MemberHosts>,
+        map: watch::Receiver<Option<Arc<ClusterMap>>>,
+    ) -> Self {
+        Self { map, signer: Some(signer), members, ..self }
     }
 
     /// The authorities for certificates, of which a controller has the keys.

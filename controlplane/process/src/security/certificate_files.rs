@@ -113,8 +113,7 @@ mod tests {
         };
         let port = Arc::new(tokio::sync::watch::Sender::default());
         let clock = phoenixmldb_raft::ClusterClock::new(Arc::new(phoenixmldb_types::clock::SystemClock));
-        let security =
-            NodeSecurity::open(folder.path(), None, (false, false), port.clone(), Arc::default(), clock).unwrap();
+        let security = NodeSecurity::open(folder.path(), None, false, port.clone(), Arc::default(), clock).unwrap();
         assert!(CertificateFiles::show(&TlsConfig::default(), &security).unwrap().is_none());
         write(true, 0);
         let mut files = CertificateFiles::show(&config, &security).unwrap().unwrap();

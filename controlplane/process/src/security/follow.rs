@@ -5,10 +5,12 @@ use super::node_security::NodeSecurity;
 use super::signer::{Signer, hosts};
 use crate::forming::greeting_state::GreetingState;
 use crate::limits::{CERTIFICATE_CLOCK_SLACK_MS, CERTIFICATE_LOOK_MS, CERTIFICATE_RENEW_MS, CERTIFICATE_RETRY_MS};
-use phoenixmldb_controller::link::ControlClient;
+use crate::readiness::Readiness;
+use phoenixmldb_controller::link::{ControlClient, Link};
 use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::internal::CertifyResponse;
 use phoenixmldb_raft::ClusterClock;
-use phoenixmldb_raft::encryption::{generation, plain_peers};
+use phoenixmldb_raft::encryption::{generation, plain_peers, review};
 use phoenixmldb_raft::peer_connection::encrypt_the_rest;
 use phoenixmldb_tls::{CERTIFICATE_MS, Certificate, Pair, new_key};
 use phoenixmldb_types::clock::{Clock, offset_ms};
@@ -24,7 +26,10 @@ pub(crate) struct Follower {
     pub(crate) names: Vec<String>,
     pub(crate) security: Arc<NodeSecurity>,
     pub(crate) signer: Signer,
-    pub(crate) client: Arc<ControlClient>,
+    pub(crate) link: Link,
+    /// Calls the controllers without TLS.
+    pub(crate) plain_client: Arc<ControlClient>,
+    pub(crate) readiness: Readiness,
     pub(crate) greeting: GreetingState,
     pub(crate) clock: Arc<ClusterClock>,
 }
@@ -34,6 +39,8 @@ struct Issued {
     certificate: String,
     key: String,
     pair: Pair,
+    /// The CA certificates that came with it.
+    authorities: Vec<String>,
 }
 
 fn fault(error: &dyn std::fmt::Display) -> PublicError {
@@ -79,20 +86,27 @@ impl Follower {
     /// Goes on for as long as the process runs.
     pub(crate) async fn run(self, mut maps: watch::Receiver<Option<Arc<ClusterMap>>>) {
         let mut logged = String::new();
+        let mut needs_admission = self.security.needs_admission.subscribe();
         loop {
+            review();
+            let is_rejected = *needs_admission.borrow_and_update();
             let map = maps.borrow_and_update().clone();
             let clock_offset_ms = self.confirmed_offset_ms();
             let done = match &map {
-                Some(map) => self.step(map).await,
-                // Without a certificate of its own, the node gets no map.
-                None if self.security.is_newcomer() => {
+                Some(map) if !is_rejected || !map.security.node_authorities.is_empty() => self.step(map).await,
+                // Without a certificate of its own, the node gets no current map.
+                _ if is_rejected || self.security.is_newcomer() => {
                     self.request(None).await.and_then(|new| self.install(new)).map(|()| true)
                 }
-                None => Ok(true),
+                _ => Ok(true),
             };
             let pause_ms = match done {
                 Ok(true) => CERTIFICATE_LOOK_MS,
                 Ok(false) => CERTIFICATE_RETRY_MS,
+                Err(error) if is_rejected && matches!(error.code, Code::TlsRequired | Code::Refused) => {
+                    self.readiness.set_refused(format!("{}; {}", error.message, error.help));
+                    CERTIFICATE_RETRY_MS
+                }
                 Err(error) => {
                     if error.message != logged {
                         tracing::warn!("the certificates of this node are incomplete: {}", error.message);
@@ -104,6 +118,7 @@ impl Follower {
             tokio::select! {
                 // The sender lives as long as the process.
                 _ = tokio::time::timeout(Duration::from_millis(pause_ms), maps.changed()) => {}
+                _ = needs_admission.changed() => {}
                 () = until_a_peer_is_plain() => {}
                 () = self.until_the_clock_changes(clock_offset_ms) => {}
             }
@@ -138,7 +153,7 @@ impl Follower {
         // The authorities exist a moment before the level rises, and only an encrypted connection can carry them.
         if votes && map.security.level >= SecurityLevel::Tls && !self.signer.is_ready(&map.security) {
             let connections = generation();
-            match self.client.share_authorities().await {
+            match self.link.client().share_authorities().await {
                 Ok(shared) => self.signer.take(&shared, &map.security)?,
                 // The controllers get their certificates at about the same time, so this call may have been the first to
                 // find that the leader has none yet. If it has one by now, the generation has changed.
@@ -159,24 +174,38 @@ impl Follower {
         let (name, raft_id) = &self.own;
         let signing = map.filter(|map| self.signer.is_ready(&map.security));
         let own = signing.and_then(|map| Some((map, map.nodes.iter().find(|node| node.raft_id == *raft_id)?)));
-        let certificate = match own {
+        let CertifyResponse { certificate, authorities } = match own {
             Some((map, own)) => {
-                self.signer.sign((&map.cluster_id, &map.security), own, &self.names, &public, self.clock.wall_ms())?
+                let cluster = (&map.cluster_id, &map.security);
+                let certificate = self.signer.sign(cluster, own, &self.names, &public, self.clock.wall_ms())?;
+                CertifyResponse { certificate, authorities: Vec::new() }
             }
             None => {
                 // The signer asks for it at the address of this node.
                 self.greeting.want_certificate(&public);
-                self.client.certify(name, *raft_id, &self.names, &public).await?
+                let answer = self.link.client().certify(name, *raft_id, &self.names, &public).await;
+                let is_locked_out = answer.is_err() && self.security.has_expired(self.clock.wall_ms());
+                match map.filter(|map| is_locked_out && map.security.admits_named_nodes) {
+                    Some(map) => {
+                        self.plain_client.update(map);
+                        self.plain_client.certify(name, *raft_id, &self.names, &public).await?
+                    }
+                    None => answer?,
+                }
             }
         };
         let pair = Pair::from_text(&certificate, &key).map_err(|error| fault(&error))?;
-        Ok(Issued { certificate, key, pair })
+        Ok(Issued { certificate, key, pair, authorities })
     }
 
     fn install(&self, issued: Issued) -> Result<(), PublicError> {
+        // Written first, because after a restart the certificate is of no use without them.
+        let trusted = Some(self.security.authorities()).filter(|known| !known.is_empty()).unwrap_or(issued.authorities);
+        self.security.folder.write_certificates(&trusted).map_err(|error| fault(&error))?;
         self.security.folder.write_own(&issued.certificate, &issued.key).map_err(|error| fault(&error))?;
-        self.security.use_own(issued.pair).map_err(|error| fault(&error))?;
+        self.security.use_own(issued.pair, trusted).map_err(|error| fault(&error))?;
         tracing::info!("this node has a new certificate");
+        self.link.report_now();
         Ok(())
     }
 }
@@ -195,6 +224,7 @@ mod tests {
             begins_ms: at_ms - backdating_ms,
             ends_ms: at_ms + CERTIFICATE_MS,
             hosts: Vec::new(),
+            user_since_ms: None,
         }
     }
 

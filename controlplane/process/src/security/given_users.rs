@@ -58,8 +58,10 @@ pub(crate) async fn follow(
     mut maps: watch::Receiver<Option<Arc<ClusterMap>>>,
 ) {
     loop {
-        let is_open = maps.borrow_and_update().as_ref().is_some_and(|map| map.access.is_open());
-        if is_open {
+        // Once the cluster has formed, the hashes travel encrypted, and its first nodes no longer have to join without a token.
+        let is_due =
+            maps.borrow_and_update().as_ref().is_some_and(|map| map.access.is_open() && map.shards.is_formed());
+        if is_due {
             take_over(&given, &client).await;
             tracing::info!("loaded the users from the configuration file; the cluster requires authentication");
         }

@@ -8,11 +8,14 @@
 //!  folder tls/: keys of the authorities ─► Signer, on controllers
 //! ```
 
+pub(crate) mod admission;
 pub(crate) mod callers;
 pub(crate) mod certificate_files;
 pub(crate) mod follow;
 pub(crate) mod given_users;
+pub(crate) mod member_hosts;
 pub mod node_security;
+pub(crate) mod proposed_hosts;
 pub(crate) mod secure_with;
 pub mod signer;
 pub(crate) mod tls_folder;

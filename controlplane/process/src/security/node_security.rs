@@ -1,6 +1,7 @@
 //! What a node has of certificates now, and how its ports and its connections to other nodes use them.
 
 use super::callers::Callers;
+use super::member_hosts::MemberHosts;
 use super::tls_folder::TlsFolder;
 use crate::limits::JOIN_TOKEN_POLL_MS;
 use crate::ports::encryption::Encryption;
@@ -28,10 +29,8 @@ struct Known {
     own: Option<Pair>,
     security: Security,
     removed: Arc<BTreeSet<RaftId>>,
-    /// There are users, and rules for callers without a login.
-    has_users: bool,
-    /// The level and the authorities come from a join token, because no cluster map has named any yet.
-    trusts_token: bool,
+    /// The level and the authorities do not come from a cluster map, because none has named any yet.
+    is_provisional: bool,
     /// When the oldest regular certificate that this process has had was issued, in milliseconds since 1970.
     first_issued_ms: Option<u64>,
 }
@@ -40,8 +39,15 @@ impl Known {
     fn follow(&mut self, map: &ClusterMap) {
         self.security = map.security.clone();
         self.removed = Arc::new(map.removed.clone());
-        self.has_users = !map.access.is_open();
-        self.trusts_token = false;
+        self.is_provisional = false;
+    }
+
+    /// Until the cluster map says more, the node trusts these authorities and nobody else.
+    fn trust_provisionally(&mut self, node_authorities: Vec<String>) {
+        if !node_authorities.is_empty() && (self.is_provisional || self.security.node_authorities.is_empty()) {
+            self.is_provisional = true;
+            self.security = Security { level: SecurityLevel::Peers, node_authorities, ..Security::default() };
+        }
     }
 
     /// Whether the node has a valid certificate, as opposed to none, an expired one or a join token.
@@ -61,8 +67,9 @@ pub struct NodeSecurity {
     clock: Arc<ClusterClock>,
     /// This node wants clients to encrypt, whatever the cluster wants.
     is_required_here: bool,
-    /// As long as nothing else protects a port, it answers private networks only.
-    answers_near_only: bool,
+    pub(crate) members: Arc<MemberHosts>,
+    /// The cluster has rejected this node, which has neither a certificate nor a join token.
+    pub(super) needs_admission: watch::Sender<bool>,
     client_port: Arc<watch::Sender<Encryption>>,
     raft_port: Arc<watch::Sender<Encryption>>,
     pub(crate) callers: Callers,
@@ -77,7 +84,7 @@ impl NodeSecurity {
     pub fn open(
         data: &Path,
         saved: Option<&ClusterMap>,
-        (is_required_here, answers_near_only): (bool, bool),
+        is_required_here: bool,
         client_port: Arc<watch::Sender<Encryption>>,
         raft_port: Arc<watch::Sender<Encryption>>,
         clock: Arc<ClusterClock>,
@@ -90,13 +97,21 @@ impl NodeSecurity {
             folder,
             clock,
             is_required_here,
-            answers_near_only,
+            members: Arc::default(),
+            needs_admission: watch::Sender::new(false),
             client_port,
             raft_port,
             callers: Callers::default(),
             is_access_refreshed: watch::Sender::new(false),
         };
-        open.change(|known| saved.into_iter().for_each(|map| known.follow(map)))?;
+        saved.into_iter().for_each(|map| open.members.follow(map));
+        open.change(|known| {
+            saved.into_iter().for_each(|map| known.follow(map));
+            // A node that has lost its map, or stopped before it received one, needs the CA to ask for it.
+            if known.own.is_some() {
+                known.trust_provisionally(Vec::from_iter(open.folder.certificates()));
+            }
+        })?;
         Ok(Arc::new(open))
     }
 
@@ -132,12 +147,7 @@ impl NodeSecurity {
                 return;
             }
             known.own = Some(token.pair);
-            if known.trusts_token || known.security.node_authorities.is_empty() {
-                known.trusts_token = true;
-                // Until the cluster says more, this node trusts nobody else.
-                let (level, node_authorities) = (SecurityLevel::Peers, token.authorities);
-                known.security = Security { level, node_authorities, ..Security::default() };
-            }
+            known.trust_provisionally(token.authorities);
         })
     }
 
@@ -177,16 +187,41 @@ impl NodeSecurity {
         self.change(|known| known.given = Some(given))
     }
 
-    /// The node shows this certificate from now on.
-    pub(crate) fn use_own(&self, own: Pair) -> Result<(), TlsError> {
-        self.change(|known| known.own = Some(own))
+    /// Has the node request admission, unless it has a certificate or a join token. Returns whether it will.
+    pub(crate) fn request_admission(&self) -> bool {
+        let has_nothing = self.known.lock().own.is_none();
+        self.needs_admission.send_if_modified(|needs| std::mem::replace(needs, has_nothing) != has_nothing);
+        has_nothing
+    }
+
+    /// The CA certificates that this node trusts for other nodes.
+    pub(super) fn authorities(&self) -> Vec<String> {
+        self.known.lock().security.node_authorities.clone()
+    }
+
+    /// Whether the node has a certificate or a join token that has expired.
+    pub(super) fn has_expired(&self, now_ms: u64) -> bool {
+        self.known.lock().own.as_ref().is_some_and(|own| own.certificate().ends_ms <= now_ms)
+    }
+
+    /// The node presents this certificate from now on. It trusts `authorities` if it knows of no others.
+    pub(crate) fn use_own(&self, own: Pair, authorities: Vec<String>) -> Result<(), TlsError> {
+        self.change(|known| {
+            known.own = Some(own);
+            known.trust_provisionally(authorities);
+        })?;
+        self.request_admission();
+        Ok(())
     }
 
     /// Follows the security of the cluster.
     pub(crate) fn follow(&self, map: &ClusterMap) -> Result<(), TlsError> {
+        self.members.follow(map);
         let is_known = {
             let known = self.known.lock();
-            known.security == map.security && *known.removed == map.removed && known.has_users != map.access.is_open()
+            // The map may be older than the certificate, if the node was cut off while the cluster secured itself.
+            let is_outdated = known.is_provisional && map.security.node_authorities.is_empty();
+            is_outdated || known.security == map.security && *known.removed == map.removed
         };
         if is_known {
             return Ok(());
@@ -225,18 +260,6 @@ impl NodeSecurity {
         self.known.lock().own.as_ref().is_some_and(|own| own.certificate().hosts == hosts)
     }
 
-    /// What still lets strangers in, in words. Empty: nothing does.
-    pub(crate) fn lacks(&self, requires_login: bool) -> Vec<&'static str> {
-        let known = self.known.lock();
-        let encryption = match known.security.level {
-            SecurityLevel::Open if known.given.is_some() => Some("no encryption between nodes"),
-            SecurityLevel::Open => Some("no encryption"),
-            SecurityLevel::Tls => Some("no mutual TLS between nodes"),
-            SecurityLevel::Peers | SecurityLevel::Login | SecurityLevel::Clients => None,
-        };
-        (!requires_login).then_some("no authentication").into_iter().chain(encryption).collect()
-    }
-
     /// When the certificates of this node end.
     pub(crate) fn families(&self) -> Vec<Family> {
         let known = self.known.lock();
@@ -264,7 +287,7 @@ impl NodeSecurity {
         let issued_ms = regular.map(|own| own.ends_ms.saturating_sub(CERTIFICATE_MS));
         known.first_issued_ms = known.first_issued_ms.into_iter().chain(issued_ms).min();
         let clock = self.validity_clock(known.first_issued_ms);
-        let Known { given, own, security, removed, has_users, .. } = &*known;
+        let Known { given, own, security, removed, .. } = &*known;
         let nodes = authorities_from_text(&security.node_authorities)?;
         let users = authorities_from_text(&security.user_authorities)?;
         let chained = own.as_ref().map(|own| own.with_chain(&security.chain)).transpose()?;
@@ -273,14 +296,16 @@ impl NodeSecurity {
         self.client_port.send_replace(Encryption {
             acceptor: shown.map(|shown| Acceptor::with_clock(shown, &users, clock.clone())).transpose()?,
             is_required,
-            is_near_only: self.answers_near_only && !has_users,
             removed: Arc::clone(removed),
+            ..Encryption::default()
         });
         let is_closed = security.level >= SecurityLevel::Peers;
         self.raft_port.send_replace(Encryption {
             acceptor: own.as_ref().map(|own| Acceptor::with_clock(own, &nodes, clock.clone())).transpose()?,
             is_required: is_closed,
-            is_near_only: self.answers_near_only && !is_closed,
+            // A controller greets a member without a certificate before it signs one, and this node's map may be outdated.
+            admits_named_nodes: security.admits_named_nodes || own.is_none(),
+            members: self.members.clone(),
             removed: Arc::clone(removed),
         });
         let encrypts = security.level >= SecurityLevel::Tls;

@@ -15,7 +15,7 @@ use phoenixmldb_proto::admin::SetSecurityLevelRequest;
 use phoenixmldb_raft::durable_file::write_durably;
 use phoenixmldb_state::AccessChange;
 use phoenixmldb_types::access::Hidden;
-use phoenixmldb_types::{ClusterMap, Code, SecurityLevel};
+use phoenixmldb_types::{ClusterMap, Code, SecurityLevel, shell};
 use phoenixmldb_usage::read_secret;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -39,7 +39,8 @@ fn has_had_user(map: &ClusterMap) -> bool {
 fn read_password(path: &Path) -> Result<Hidden, String> {
     let file = std::fs::File::open(path).map_err(|error| error.to_string())?;
     if file.metadata().is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0) {
-        tracing::warn!("{0} is readable by every user of this machine; run: chmod 600 {0}", path.display());
+        let word = shell::path(path);
+        tracing::warn!("{} is readable by every user of this machine; run: chmod 600 {word}", path.display());
     }
     let line = read_secret(file).map_err(|error| error.to_string())?;
     let line = line.ok_or("the file must contain exactly one line of text")?;

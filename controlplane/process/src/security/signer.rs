@@ -16,6 +16,8 @@ use std::sync::Arc;
 pub struct Signer {
     folder: Arc<TlsFolder>,
     known: Arc<Mutex<Option<Arc<Authorities>>>>,
+    /// Held while the first authorities are created.
+    founding: Arc<Mutex<()>>,
 }
 
 fn fault(error: &dyn std::fmt::Display) -> PublicError {
@@ -44,7 +46,7 @@ pub(super) fn hosts(node: &MapNode, names: &[String], chain: &str) -> Vec<String
 impl Signer {
     #[must_use]
     pub fn new(data: &Path) -> Self {
-        Self { folder: Arc::new(TlsFolder::of(data)), known: Arc::default() }
+        Self { folder: Arc::new(TlsFolder::of(data)), known: Arc::default(), founding: Arc::default() }
     }
 
     /// The authorities that the cluster trusts, if this node has their keys.
@@ -61,6 +63,16 @@ impl Signer {
     /// Whether this node can sign.
     pub(crate) fn is_ready(&self, security: &Security) -> bool {
         self.authorities(security).is_ok_and(|known| known.is_some())
+    }
+
+    /// The certificates of the first authorities of a cluster, for nodes and for users. A repeated call returns the same,
+    /// because the cluster may yet agree on those of an earlier attempt.
+    pub(crate) fn first(&self, cluster: &ClusterId, now_ms: u64) -> Result<(String, String), PublicError> {
+        let _founding = self.founding.lock();
+        match self.folder.authorities().map_err(|error| fault(&error))?.first() {
+            Some(made) => Ok((made.nodes.certificate().to_owned(), made.users.certificate().to_owned())),
+            None => self.make((cluster, &Security::default()), now_ms),
+        }
     }
 
     /// Makes new authorities, and keeps their keys on this disk. Those before them vouch for them, if this node has their
@@ -120,16 +132,16 @@ impl Signer {
         signed.map_err(|error| PublicError::new(Code::InvalidArgument, error.to_string()))
     }
 
-    /// Signs a certificate for a user.
+    /// Signs a certificate for the user who was added at `since_ms`.
     pub(crate) fn sign_user(
         &self,
         (cluster, security): (&ClusterId, &Security),
-        user: &str,
+        (user, since_ms): (&str, u64),
         key: &[u8],
         now_ms: u64,
     ) -> Result<String, PublicError> {
         let subject = Subject { cluster: cluster.clone(), identity: Identity::User(user.to_owned()) };
-        let signed = self.known(security)?.users.sign(&subject, &[], key, now_ms);
+        let signed = self.known(security)?.users.sign_user(&subject, since_ms, key, now_ms);
         signed.map_err(|error| PublicError::new(Code::InvalidArgument, error.to_string()))
     }
 
@@ -177,12 +189,13 @@ mod tests {
         let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
         let [one, other] = [&folders[0], &folders[1]].map(|folder| Signer::new(folder.path()));
         let cluster = ClusterId::parse("c").unwrap();
-        let (node, user) = one.make((&cluster, &Security::default()), 1_000_000_000).unwrap();
+        let (node, user) = one.first(&cluster, 1_000_000_000).unwrap();
+        assert_eq!(one.first(&cluster, 2_000_000_000).unwrap().0, node, "a retry must not replace the keys");
         let trusts = |node: &str| Security {
             level: SecurityLevel::Tls,
             node_authorities: vec![node.to_owned()],
             user_authorities: vec![user.clone()],
-            chain: String::new(),
+            ..Security::default()
         };
         let security = trusts(&node);
         assert!(one.is_ready(&security) && !other.is_ready(&security) && !one.is_ready(&trusts("other")));

@@ -126,6 +126,11 @@ impl TlsFolder {
         self.0.with_file_name(JOIN_TOKEN_FILE)
     }
 
+    /// The certificates of the authorities that this node last trusted, in one text.
+    pub(crate) fn certificates(&self) -> Option<String> {
+        fs::read_to_string(self.0.join(AUTHORITY_CERTIFICATES)).ok()
+    }
+
     /// Writes the certificates of the authorities, unless they are there already.
     pub(crate) fn write_certificates(&self, authorities: &[String]) -> Result<()> {
         let text = authorities.concat();

@@ -3,8 +3,10 @@
 use super::access::{add_key, add_user, change, set_role};
 use super::balancing::{balance, pin};
 use super::*;
-use crate::AccessChange;
+use crate::{AccessChange, HostChange, NodeSecurityStep};
 use phoenixmldb_types::access::Hidden;
+use phoenixmldb_types::{Network, TrustedHosts};
+use std::collections::BTreeSet;
 
 /// One command of each kind, in an order in which all are accepted.
 fn one_of_each() -> Vec<Command> {
@@ -129,8 +131,28 @@ fn one_of_each_new() -> [Vec<Command>; 15] {
         vec![Command::CompleteIndexes { all: Vec::new(), known_by_all: 12, now_ms: 27 }],
         vec![Command::CompleteIndexes { all: Vec::new(), known_by_all: 13, now_ms: 27 }],
         vec![Command::raise_generation(14, 27)],
-        vec![Command::raise_generation(15, 27)],
+        vec![
+            Command::raise_generation(15, 27),
+            secure_nodes(NodeSecurityStep::Encrypt { node: "nodes".into(), user: "users".into() }),
+            secure_nodes(NodeSecurityStep::Authenticate),
+            hosts(HostChange::Begin(TrustedHosts { networks: networks(&["10.0.0.7"]), is_adopting: true })),
+            hosts(HostChange::Adopt { host: "10.0.0.7".parse().ok(), is_last: true }),
+            hosts(HostChange::Allow(networks(&["10.0.1.0/24", "fd00::/64"]))),
+            hosts(HostChange::Disallow(networks(&["10.0.0.7"]))),
+        ],
     ]
+}
+
+fn secure_nodes(step: NodeSecurityStep) -> Command {
+    Command::SecureNodes { step, now_ms: 28 }
+}
+
+fn hosts(hosts: HostChange) -> Command {
+    change(AccessChange::Hosts(hosts))
+}
+
+fn networks(texts: &[&str]) -> BTreeSet<Network> {
+    texts.iter().map(|text| text.parse().unwrap()).collect()
 }
 
 /// Moves copies of shards. Each list of nodes ends with that of the old copy.

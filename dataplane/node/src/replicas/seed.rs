@@ -1,7 +1,7 @@
 //! Fetches the initial state of a new replica from the shard's leader while a backup is staged. See [`crate::seed`].
 
 use super::Replicas;
-use crate::limits::{CONNECT_TIMEOUT_MS, MESSAGE_BYTES_MAX, RECONCILE_MS, SEED_IDLE_MS_MAX, SEED_LEADER_SEARCH_MS};
+use crate::limits::{MESSAGE_BYTES_MAX, RECONCILE_MS, SEED_IDLE_MS_MAX, SEED_LEADER_SEARCH_MS};
 use crate::seed::transfer::{Origin, SeededChunks, ToLeader};
 use crate::seed::{NextStep, Seeds, StagedBlocks};
 use crate::snapshot::SnapshotInstaller;
@@ -36,7 +36,6 @@ impl LeaderStream {
     async fn open(map: &ClusterMap, own: String, leader: &MapNode, shard: ShardId) -> Result<Self, String> {
         let endpoint = Endpoint::from_shared(format!("http://{}", leader.peer_address));
         let endpoint = endpoint.map_err(|error| error.to_string())?;
-        let endpoint = endpoint.connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS)).tcp_nodelay(true);
         let channel = connect(&endpoint).await.map_err(|error| error.to_string())?;
         let context = RequestContext {
             cluster_id: map.cluster_id.to_string(),

@@ -11,8 +11,8 @@ use super::stream::{CallStream, StreamedCall};
 use super::wire::error_from_wire;
 use crate::error::failed;
 use crate::limits::{
-    BULK_CONNECTIONS_MAX, CONNECT_TIMEOUT_MS, CONNECTION_WINDOW_BYTES, KEEP_ALIVE_MS, KEEP_ALIVE_TIMEOUT_MS,
-    LANE_WINDOW_BYTES, MESSAGE_BYTES_MAX, STREAM_PIECE_BYTES_MAX, STREAM_WINDOW_BYTES,
+    BULK_CONNECTIONS_MAX, CONNECTION_WINDOW_BYTES, KEEP_ALIVE_MS, KEEP_ALIVE_TIMEOUT_MS, LANE_WINDOW_BYTES,
+    MESSAGE_BYTES_MAX, STREAM_PIECE_BYTES_MAX, STREAM_WINDOW_BYTES,
 };
 use futures::{StreamExt, TryFutureExt};
 use parking_lot::Mutex;
@@ -101,7 +101,6 @@ impl Peers {
         }
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| TransportError::Unreachable(format!("{address}: {error}")))?
-            .connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS))
             .tcp_nodelay(true)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
         let peer = Arc::new(Peer {

@@ -189,6 +189,7 @@ impl ControlRole {
             settings: world.settings(),
             clock,
             dialer: Arc::new(dialer.clone()),
+            first_authorities: None,
         };
         let is_voter = stored_map.as_ref().and_then(|map| votes(map, RaftId(node.id)));
         let controller = OwnController::open(config, is_voter).await?;

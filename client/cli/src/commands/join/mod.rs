@@ -19,7 +19,7 @@ use phoenixmldb_client::admin_v1::NodeView;
 use phoenixmldb_client::peer::{Peer, PeerError, announce, greet, look};
 use phoenixmldb_client::states::ControlRole;
 use phoenixmldb_types::intent::{
-    BootstrapIntent, INTENT_FILE, INTENT_FORMAT, JOIN_TOKEN_FILE, PEER_PORT_DEFAULT, peer_address,
+    BootstrapIntent, INTENT_FILE, INTENT_FORMAT, JOIN_TOKEN_FILE, PEER_PORT_DEFAULT, peer_address, token_steps,
 };
 use phoenixmldb_types::{ClusterId, NodeName};
 use running::{Server, has_server};
@@ -65,7 +65,8 @@ pub(crate) struct Join {
     /// the peer is unreachable
     #[arg(long, value_name = "TIME", value_parser = duration, num_args = 0..=1, conflicts_with = "token_file")]
     wait: Option<Option<Duration>>,
-    /// File containing a join token, or - for standard input; required if the cluster uses mutual TLS
+    /// File containing a join token, or - for standard input; required unless the node is named like the
+    /// members, such as node4 beside node1, and the cluster has no users
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
 }
@@ -104,7 +105,7 @@ impl Command for Join {
             return repeated(&out, &earlier, &server, &address, deadline).await;
         }
         refuse_used(&folder, &wanted.node_id)?;
-        let peer = reach(&address, wanted.cluster_id.as_ref(), deadline).await?;
+        let peer = reach(&address, &wanted, deadline).await?;
         let learned = peer.as_ref().and_then(|peer| ClusterId::parse(peer.cluster_id.as_ref()?).ok());
         let intent = BootstrapIntent { cluster_id: wanted.cluster_id.clone().or(learned), ..wanted };
         let announced = announce_to(&address, peer.as_ref(), &intent, &server).await?;
@@ -114,7 +115,7 @@ impl Command for Join {
         }
         if let Some(cluster) = &intent.cluster_id {
             let is_formed = peer.as_ref().is_some_and(|peer| peer.formed);
-            let seen = if is_formed { look(&address, cluster.as_str()).await.ok() } else { None };
+            let seen = if is_formed { look(&address, cluster.as_str(), &intent.node_id).await.ok() } else { None };
             let nodes = seen.map(|seen| seen.nodes).unwrap_or_default();
             let mut others = clients_of(std::slice::from_ref(&address), ports);
             if !nodes.is_empty() {
@@ -206,17 +207,21 @@ fn refused(error: &PeerError) -> CliError {
 
 /// Asks the bootstrap peer who it is. With a deadline a peer that does not answer is asked again until then, and is an
 /// error at the end; without one it is `None`.
-async fn reach(
-    address: &str,
-    cluster_id: Option<&ClusterId>,
-    deadline: Option<Instant>,
-) -> Result<Option<Peer>, CliError> {
+async fn reach(address: &str, intent: &BootstrapIntent, deadline: Option<Instant>) -> Result<Option<Peer>, CliError> {
     loop {
-        match greet(address, cluster_id).await {
+        match greet(address, intent.cluster_id.as_ref()).await {
             Ok(peer) => return Ok(Some(peer)),
             Err(PeerError::Unreachable { .. }) if deadline.is_none() => return Ok(None),
             Err(PeerError::Unreachable { .. }) if deadline.is_some_and(|end| Instant::now() + POLL < end) => {
                 tokio::time::sleep(POLL).await;
+            }
+            Err(PeerError::Refused(error)) if error.code == Code::TlsRequired => {
+                let node = intent.node_id.as_str();
+                return Err(CliError::new(
+                    Exit::Failed,
+                    format!("{node} needs a join token, because {}", error.message),
+                )
+                .next(format!("on a member, {}", token_steps(node, address))));
             }
             Err(error) => return Err(refused(&error)),
         }

@@ -149,7 +149,7 @@ pub(super) async fn wait(
             cluster_id = known.cluster_id.and_then(|id| ClusterId::parse(&id).ok());
         }
         if let Some(cluster) = &cluster_id {
-            match look(peer, cluster.as_str()).await {
+            match look(peer, cluster.as_str(), node).await {
                 Ok(seen) => {
                     let now = progress(&seen, node.as_str());
                     // The balance in the first snapshot that shows the node as healthy may predate its heartbeat.

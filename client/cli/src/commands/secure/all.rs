@@ -6,8 +6,9 @@ use crate::contexts::{Context, ContextTls, Contexts, secret_path};
 use crate::error::CliError;
 use crate::global::Global;
 use crate::login::credentials;
-use crate::output::{Out, quoted};
+use crate::output::Out;
 use phoenixmldb_client::{Client, ClusterClientOptions, Credentials};
+use phoenixmldb_types::shell;
 use std::path::Path;
 
 /// The context for these addresses: the one in use, another one that has them, or a new one named after the first.
@@ -65,8 +66,7 @@ pub(super) async fn secure_all(global: &Global, out: &Out, ca: &Path) -> Result<
     let admin = user.unwrap_or_else(|| "admin".to_owned());
     global.confirm("admin", &admin, "locks out every client that does not use TLS and authenticate")?;
     let client = Box::pin(close_all(options.clone(), ca, global.timeout)).await?;
-    let elsewhere =
-        format!("phoenixmldb-cluster login {} --tls-ca {}", quoted(&admin), quoted(&ca.display().to_string()));
+    let elsewhere = format!("phoenixmldb-cluster login {} --tls-ca {}", shell::word(&admin), shell::path(ca));
     // The cluster is secured even if there is no home directory to write to, as in a container.
     match save(global, &options, ca, is_typed) {
         Ok(name) => out.note(&format!("context {name} now connects with TLS; on other machines, run: {elsewhere}")),

@@ -17,31 +17,31 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::files::{read_text, save};
 use crate::global::Global;
-use crate::output::{Out, quoted};
+use crate::output::Out;
 use futures::future::join_all;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::SecurityView;
 use phoenixmldb_status::Finding;
-use phoenixmldb_types::SecurityLevel;
 use phoenixmldb_types::clock::{Clock, SystemClock};
+use phoenixmldb_types::{SecurityLevel, shell};
 use std::path::{Path, PathBuf};
 use steps::{rotate, settled};
 
-/// Show the security level, or enable TLS and authentication
+/// Show who may connect, or require TLS and authentication
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
-  phoenixmldb-cluster secure tls
+  phoenixmldb-cluster secure
+  phoenixmldb-cluster secure peers
   phoenixmldb-cluster secure login
   phoenixmldb-cluster secure --ca ca.crt
   phoenixmldb-cluster secure --all --user admin --secret-file password.txt --ca ca.crt --yes")]
 pub(crate) struct Secure {
-    /// Level to enable. tls: nodes receive certificates and encrypt traffic between them; TLS is optional for clients.
-    /// peers: nodes require mutual TLS. clients: clients must also use TLS. login: clients must authenticate,
-    /// regardless of the TLS level
+    /// What to require. peers: a join token from every new node. clients: TLS from clients too. login: credentials from
+    /// all clients, including trusted hosts. tls: encryption between nodes, which every cluster has
     #[arg(value_parser = closed)]
     level: Option<SecurityLevel>,
-    /// Revert to the level below the given one
+    /// Stop requiring it. Nodes always keep their mutual TLS
     #[arg(long, requires = "level")]
     undo: bool,
     /// Rotate the certificate authority (CA) without downtime; a second rotation revokes the current CA. All
@@ -68,7 +68,7 @@ pub(crate) struct Secure {
 /// Reads a level that closes something.
 fn closed(text: &str) -> Result<SecurityLevel, String> {
     match text.parse()? {
-        SecurityLevel::Open => Err("to return to level open, run: secure tls --undo".to_owned()),
+        SecurityLevel::Open => Err("expected peers, clients or login; nodes always use TLS".to_owned()),
         level => Ok(level),
     }
 }
@@ -83,7 +83,8 @@ fn before(level: SecurityLevel) -> SecurityLevel {
 fn write(out: &Out, view: &SecurityView, text: &str, file: &Path, note: &str) -> Result<(), CliError> {
     if view.authorities.is_empty() {
         let why = "the cluster has no certificate authority yet";
-        return Err(CliError::new(Exit::Refused, why).next("phoenixmldb-cluster secure tls"));
+        return Err(CliError::new(Exit::Refused, why)
+            .next("wait until it has formed; after an upgrade, run: phoenixmldb-cluster finalize"));
     }
     if text.is_empty() {
         let why = "the control leader does not have the CA key yet, or its version does not support this";
@@ -154,7 +155,7 @@ impl Command for Secure {
         if self.level == Some(SecurityLevel::Login) {
             let missing = client.require_login(!self.undo).await?;
             out.note(if self.undo {
-                "clients without credentials are admitted again, with the role anonymous"
+                "trusted hosts are admitted without credentials again, with the role anonymous"
             } else {
                 "clients must now log in; to save your own credentials, run: phoenixmldb-cluster login NAME"
             });
@@ -173,15 +174,16 @@ impl Command for Secure {
                 Some(file) => client.set_chain(&read_chain(file)?).await?,
                 None => client.get_security().await?,
             },
-            Some(level) if self.undo => client.set_security_level(before(level).name()).await?,
+            Some(level) if self.undo => client.lower_security_level(before(level).name()).await?,
             Some(SecurityLevel::Clients) if global.yes => client.shut_out_plain_clients().await?,
-            Some(level) => {
-                let view = client.set_security_level(level.name()).await?;
+            Some(SecurityLevel::Tls) => {
+                let view = client.set_security_level(SecurityLevel::Tls.name()).await?;
                 settled(&client, view, global.timeout).await?
             }
+            Some(level) => client.set_security_level(level.name()).await?,
         };
         if let Some(file) = &self.ca {
-            let note = format!("CA certificate written; use it with: --tls-ca {}", quoted(&file.display().to_string()));
+            let note = format!("CA certificate written; use it with: --tls-ca {}", shell::path(file));
             write(&out, &view, &view.authorities, file, &note)?;
         }
         if let Some(file) = &self.request {
@@ -213,6 +215,6 @@ mod tests {
     fn undoing_a_level_leads_to_the_one_before() {
         assert_eq!(before(SecurityLevel::Tls), SecurityLevel::Open);
         assert_eq!(before(SecurityLevel::Clients), SecurityLevel::Peers);
-        assert!(closed("open").unwrap_err().contains("secure tls --undo"));
+        assert!(closed("open").is_err());
     }
 }

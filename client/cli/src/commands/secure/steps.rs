@@ -44,7 +44,7 @@ pub(super) async fn rotate(client: &Client, is_forced: bool, limit: Duration) ->
             _ => error,
         })?;
     }
-    let rotated = client.replace_authorities().await?;
+    let rotated = if is_forced { client.force_new_authorities().await? } else { client.replace_authorities().await? };
     settled(client, rotated, limit).await.map_err(|error| {
         let why = format!("the new CA is in use, but not every node has confirmed a new certificate: {}", error.why);
         CliError::new(error.exit, why).next(

@@ -3,14 +3,17 @@
 use crate::table::{day, table};
 use phoenixmldb_client::admin_v1::{SecurityView, WhoAmIResponse};
 use phoenixmldb_status::Finding;
+use phoenixmldb_status::trusted_hosts;
 use phoenixmldb_types::SecurityLevel;
 use std::collections::BTreeSet;
 
 /// What the level means, and the next step.
 fn explained(level: &str) -> (&'static str, &'static str) {
     match level.parse() {
-        Ok(SecurityLevel::Open) => ("TLS is not required", "phoenixmldb-cluster secure tls"),
-        Ok(SecurityLevel::Tls) => ("TLS between nodes, optional for clients", "phoenixmldb-cluster secure peers"),
+        Ok(SecurityLevel::Open) => {
+            ("no TLS between nodes until the cluster has formed or its upgrade is finalized", "")
+        }
+        Ok(SecurityLevel::Tls) => ("mutual TLS follows when every node is up and any upgrade is finalized", ""),
         Ok(SecurityLevel::Peers) => {
             let meaning = "mutual TLS between nodes, TLS optional for clients";
             (meaning, "phoenixmldb-cluster secure clients")
@@ -31,7 +34,7 @@ fn login(caller: &WhoAmIResponse) -> (&'static str, &'static str) {
     } else if caller.login_required {
         ("required", "")
     } else {
-        ("not required (clients without credentials have the role anonymous)", "phoenixmldb-cluster secure login")
+        ("not required (trusted hosts have the role anonymous)", "phoenixmldb-cluster secure login")
     }
 }
 
@@ -42,6 +45,13 @@ pub(super) fn shown(view: &SecurityView, caller: Option<&WhoAmIResponse>, expiri
     let mut text = format!("Level: {} ({meaning})\n", view.level);
     if !login_state.is_empty() {
         text += &format!("Login: {login_state}\n");
+    }
+    if !caller.is_some_and(|caller| caller.login_required) {
+        text += &format!("Trusted hosts: {}\n", trusted_hosts(view));
+    }
+    if view.level.parse().is_ok_and(|level: SecurityLevel| level >= SecurityLevel::Peers) {
+        let exception = if view.admits_named_nodes { ", unless they are named like the members" } else { "" };
+        text += &format!("New nodes: need a join token{exception}\n");
     }
     if view.authority_ends_ms > 0 {
         let signed = if view.signed_by.is_empty() { String::new() } else { format!(", signed by {}", view.signed_by) };
@@ -84,9 +94,9 @@ mod tests {
     fn an_encrypted_cluster_is_led_on_to_logins() {
         let view = SecurityView { level: "clients".into(), ..SecurityView::default() };
         for (open, login_required, end) in [
-            (true, false, "(the cluster has no users)\nNext: phoenixmldb-cluster user add NAME --role admin\n"),
-            (false, false, "the role anonymous)\nNext: phoenixmldb-cluster secure login\n"),
-            (false, true, "\nLogin: required\n"),
+            (true, false, "\nNext: phoenixmldb-cluster user add NAME --role admin\n"),
+            (false, false, "\nNext: phoenixmldb-cluster secure login\n"),
+            (false, true, "\nLogin: required\nNew nodes: need a join token\n"),
         ] {
             let caller = WhoAmIResponse { open, login_required, ..WhoAmIResponse::default() };
             let text = shown(&view, Some(&caller), &[]);
@@ -95,10 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn an_open_cluster_is_told_the_next_step() {
-        let view = SecurityView { level: "open".into(), ..SecurityView::default() };
-        let text = "Level: open (TLS is not required)\nNext: phoenixmldb-cluster secure tls\n";
-        assert_eq!(shown(&view, None, &[]), text);
+    fn certificates_and_callers_are_listed() {
         let node = |node: &str, ends_ms, obstacle: &str| NodeCertificate {
             node: node.into(),
             ends_ms,
@@ -108,7 +115,10 @@ mod tests {
         };
         let nodes = vec![node("node1", 1_798_761_600_000, ""), node("node2", 0, "it has no certificate yet")];
         let view = SecurityView {
-            level: "tls".into(),
+            level: "peers".into(),
+            trusted_hosts: vec!["10.0.0.8".into()],
+            hosts_enforced: true,
+            admits_named_nodes: true,
             nodes,
             authority_ends_ms: 2_082_758_400_000,
             signed_by: "CN=Company".into(),
@@ -117,7 +127,9 @@ mod tests {
         };
         assert_eq!(
             shown(&view, None, &[]),
-            "Level: tls (TLS between nodes, optional for clients)\n\
+            "Level: peers (mutual TLS between nodes, TLS optional for clients)\n\
+             Trusted hosts: loopback, members, 10.0.0.8\n\
+             New nodes: need a join token, unless they are named like the members\n\
              CA: valid until 2036-01-01, signed by CN=Company\n\
              Fingerprint: 0f\n\
              NODE   CERTIFICATE       PROBLEM\n\
@@ -125,7 +137,7 @@ mod tests {
              node2  -                 it has no certificate yet\n\
              Clients without TLS in the last hour: 10.0.0.7\n\
              Clients without credentials in the last hour: 10.0.0.8\n\
-             Next: phoenixmldb-cluster secure peers\n"
+             Next: phoenixmldb-cluster secure clients\n"
         );
     }
 }
