@@ -343,7 +343,7 @@ fn with_manifest(change: impl FnOnce(String) -> String) -> Vec<u8> {
 fn manifests_that_no_backup_writes_are_refused() {
     assert!(read(&with_manifest(|text| text.replacen('{', "{\"later\": 1,", 1))).is_ok(), "unknown fields are skipped");
     for (from, to, words) in [
-        ("\"format\": 1", "\"format\": 4", ["format 4", "release 0.1.0"]),
+        ("\"format\": 1", "\"format\": 5", ["format 5", "release 0.1.0"]),
         ("\"format\": 1", "\"format\": \"x\"", [MANIFEST, "corrupt"]),
         (
             "\"format\": 1",

@@ -26,7 +26,10 @@ async fn facts(client: &Client) -> BTreeSet<String> {
         let mut times = BTreeSet::new();
         for document in listed.iter().map(|info| info.name.as_str()).chain(DELETED) {
             let versions = client.list_versions(name, document, None, if has_history { 0 } else { 1 }).await.unwrap();
-            for version in versions.versions {
+            let mut versions = versions.versions;
+            // A purge leaves a deletion on every shard that had the document, and a backup keeps the last one.
+            versions.dedup_by(|older, newer| older.kind() == ChangeKind::Delete && newer.kind() == ChangeKind::Delete);
+            for version in versions {
                 let line = format!("{name}/{document} at {}", version.version);
                 times.insert(version.version);
                 if version.kind() == ChangeKind::Delete {
