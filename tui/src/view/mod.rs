@@ -148,11 +148,11 @@ fn header(model: &Model, area: Rect, buffer: &mut Buffer) {
         right.push(Span::styled(headline, paint(ink).add_modifier(Modifier::BOLD)));
         right.push(Span::raw("  "));
     }
-    let security = model.cluster().and_then(|cluster| cluster.security.split(';').next()).unwrap_or_default();
-    match security {
-        "open" => right.push(Span::styled("UNSECURED  ", paint(Ink::Warn))),
-        _ if class != Class::Wide || security.is_empty() => {}
-        closed => right.push(Span::styled(format!("secured: {closed}  "), paint(Ink::Dim))),
+    let level = model.cluster().and_then(|cluster| cluster.security.split(';').next()).unwrap_or_default();
+    if model.cluster().is_some_and(security::is_unsecured) {
+        right.push(Span::styled("UNSECURED  ", paint(Ink::Warn)));
+    } else if class == Class::Wide && !level.is_empty() {
+        right.push(Span::styled(format!("security: {level}  "), paint(Ink::Dim)));
     }
     if class == Class::Wide && model.interactive {
         right.push(Span::styled(format!("every {}  ", interval(model.interval_ms)), paint(Ink::Dim)));

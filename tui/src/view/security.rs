@@ -1,5 +1,5 @@
-//! The screen about security: how closed the cluster is, the certificates of its nodes, the callers that the next levels would shut
-//! out, and the calls that were refused last.
+//! The screen about security: the level, the trusted hosts, the certificates of the nodes, the callers that the next levels
+//! would shut out, and the calls that were refused last.
 
 use super::panel::Panel;
 use crate::format::{cell, span, time, width};
@@ -7,6 +7,8 @@ use crate::limits::CERTIFICATE_WARN_MS;
 use crate::model::Model;
 use crate::theme::{Ink, style};
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeCertificate, RefusedCall, SecurityView};
+use phoenixmldb_status::trusted_hosts;
+use phoenixmldb_types::Network;
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::text::Line;
@@ -18,18 +20,34 @@ fn or_none(model: &Model, lines: Vec<Line<'static>>) -> Vec<Line<'static>> {
     if lines.is_empty() { vec![Line::styled("none", style(model.palette, Ink::Dim))] } else { lines }
 }
 
-fn level(model: &Model, cluster: &ClusterSnapshot) -> Vec<Line<'static>> {
-    match cluster.security.as_str() {
-        "" => vec![Line::raw("unknown without a control leader")],
-        "open" => vec![
-            Line::styled(
-                "~ open: any client that can connect can read and change all data",
-                style(model.palette, Ink::Warn),
-            ),
-            Line::raw(format!("  {} secure tls", model.program)),
-        ],
-        closed => vec![Line::raw(closed.to_owned())],
+/// Whether the cluster has no users, and serves hosts that nobody has chosen. An empty cluster has nothing to disclose.
+pub(super) fn is_unsecured(cluster: &ClusterSnapshot) -> bool {
+    // What follows a semicolon is about users. Earlier releases send no details at the level open.
+    let has_users = cluster.security.contains(';');
+    let is_everything = |host: &String| host.parse().is_ok_and(|network: Network| network.is_everything());
+    cluster.security_details.as_ref().map_or(cluster.security == "open", |view| {
+        !has_users && (!view.hosts_enforced && cluster.formed || view.trusted_hosts.iter().any(is_everything))
+    })
+}
+
+fn access(model: &Model, cluster: &ClusterSnapshot) -> Vec<Line<'static>> {
+    let mut lines = vec![Line::raw(match cluster.security.as_str() {
+        "" => "Level: unknown without a control leader".to_owned(),
+        level => format!("Level: {level}"),
+    })];
+    let view = cluster.security_details.as_ref();
+    if let Some(view) = view.filter(|_| !cluster.security.contains("login;")) {
+        lines.push(Line::raw(format!("Trusted hosts: {}", trusted_hosts(view))));
     }
+    if is_unsecured(cluster) {
+        let (who, next) = match view {
+            Some(view) if view.hosts_enforced || !cluster.formed => ("any host", "allow --undo NETWORK"),
+            _ => ("any private host", "finalize"),
+        };
+        let warning = format!("~ {who} can read and change all data; next: {} {next}", model.program);
+        lines.push(Line::styled(warning, style(model.palette, Ink::Warn)));
+    }
+    lines
 }
 
 fn certificates(model: &Model, view: &SecurityView, now_ms: u64) -> Vec<Line<'static>> {
@@ -73,7 +91,7 @@ fn refusals(model: &Model, view: &SecurityView) -> Vec<Line<'static>> {
 
 /// The titles of the panels, each with its lines.
 fn panels(model: &Model, cluster: &ClusterSnapshot) -> Vec<(&'static str, Vec<Line<'static>>)> {
-    let mut panels = vec![("Level", level(model, cluster))];
+    let mut panels = vec![("Access", access(model, cluster))];
     if let Some(view) = &cluster.security_details {
         panels.push(("Certificates", certificates(model, view, cluster.taken_ms)));
         panels.push(("Insecure clients", callers(model, view)));

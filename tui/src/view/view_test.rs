@@ -69,17 +69,23 @@ fn the_largest_cluster_shows_its_down_node_first_and_pages_its_shards() {
     assert!(shards.contains("of 100") && shards.contains("of 4096"), "{shards}");
 }
 
+fn trusting(security: &str, host: &str, hosts_enforced: bool) -> ClusterSnapshot {
+    let view = SecurityView { trusted_hosts: vec![host.into()], hosts_enforced, ..SecurityView::default() };
+    ClusterSnapshot { security: security.into(), security_details: Some(view), ..fixture::healthy() }
+}
+
 #[test]
-fn a_closed_cluster_is_shown_as_such() {
-    for (security, shown) in [
-        ("open", None),
-        ("peers", Some("secured: peers  ")),
-        ("clients, login; callers without one are refused", Some("secured: clients, login  ")),
+fn a_cluster_is_unsecured_only_if_strangers_can_use_it() {
+    let login = "clients, login; callers without one are refused";
+    for (cluster, badge, hint) in [
+        (trusting("peers", "10.0.0.0/8", true), "security: peers  ", "hosts: loopback, members, 10.0.0.0/8 "),
+        (trusting("peers", "::/0", true), "UNSECURED  ", "next: phoenixmldb-cluster allow --undo"),
+        (trusting("open", "10.0.0.7", false), "UNSECURED  ", "next: phoenixmldb-cluster finalize"),
+        (trusting(login, "0.0.0.0/0", true), "security: clients, login  ", "Level: clients, login"),
     ] {
-        let cluster = ClusterSnapshot { security: security.into(), ..fixture::healthy() };
-        let text = plain::text(&drawn(&model(Screen::Overview, &cluster), 160, 48));
-        assert_eq!(text.lines().next().unwrap().contains("secured: "), shown.is_some(), "{text}");
-        assert!(text.contains(shown.unwrap_or("UNSECURED  ")), "{text}");
+        let text = plain::text(&drawn(&model(Screen::Security, &cluster), 160, 48));
+        assert!(text.lines().next().unwrap().contains(badge) && text.contains(hint), "{text}");
+        assert_eq!(text.contains("Trusted hosts"), cluster.security != login, "{text}");
     }
 }
 
@@ -124,6 +130,8 @@ fn closing() -> ClusterSnapshot {
     };
     let view = SecurityView {
         level: "tls".into(),
+        trusted_hosts: vec!["10.0.0.8".into()],
+        hosts_enforced: true,
         nodes: vec![node("node1", 300, ""), node("node2", 3, ""), node("node3", 0, "it has no certificate yet")],
         refusals: vec![refused("bob", "PutDocument", "PERMISSION_DENIED"), refused("", "\u{1b}[2J", "UNAUTHENTICATED")],
         ..SecurityView::default()
