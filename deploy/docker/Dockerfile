@@ -3,8 +3,9 @@ FROM scratch
 COPY root/ /
 COPY --chown=65532:65532 own/ /
 ENV PATH=/bin PHOENIXMLDB_DATA=/data HOME=/tmp
-# A standalone server listens on loopback by default, which a published port does not reach.
-ENV PHOENIXMLDB_BIND=::
+# A standalone server listens on loopback by default, which a published port does not reach. Unlike PHOENIXMLDB_BIND, this
+# changes only the default, and leaves the address in a configuration file in force.
+ENV PHOENIXMLDB_STANDALONE_BIND=::
 USER 65532:65532
 VOLUME /data
 EXPOSE 5432 5433

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 from pathlib import Path
 
 import pytest
@@ -60,6 +61,19 @@ def test_the_image_has_licenses_and_a_ca_bundle(image, tmp_path, path, text):
     assert text in (tmp_path / "file").read_text()
 
 
+def test_a_standalone_server_is_reachable_through_a_published_port(image):
+    container = run("docker", "run", "--detach", f"--publish={HOST}::5432", image).strip()
+    try:
+        endpoint = run("docker", "port", container, "5432").strip()
+        client = [PROGRAMS / "phoenixmldb-cluster", f"--endpoint={endpoint}", "--timeout=2m"]
+        run(*client, "status", "--wait", "healthy")
+        run(*client, "container", "create", "orders")
+        run(*client, "import", "orders", ROOT / "docs/samples/orders")
+        assert run(*client, "query", "count(collection('orders'))") == f"{SAMPLE_ORDERS}\n"
+    finally:
+        run("docker", "rm", "--force", "--volumes", container)
+
+
 def test_the_compose_file_of_the_guide_runs_unchanged(image):
     compose = [
         "docker-compose",
@@ -84,6 +98,17 @@ def test_the_compose_file_of_the_guide_runs_unchanged(image):
         client(5433, "container", "create", "orders")
         client(5433, "import", "orders", ROOT / "docs/samples/orders")
         assert client(5434, "query", "count(collection('orders'))") == f"{SAMPLE_ORDERS}\n"
+
+        # The writer was adopted. Another container on the same network needs the command in its error.
+        [(network, details)] = inspect(containers[0])["NetworkSettings"]["Networks"].items()
+        assert json.loads(client(5432, "secure", "--json"))["trustedHosts"] == [details["Gateway"]]
+        other = ["docker", "run", "--rm", f"--network={network}", "--entrypoint=phoenixmldb-cluster", image]
+        other += ["--endpoint=node1:5432", "query", "count(collection('orders'))"]
+        refusal = attempt(*other).stderr
+        advice = re.search(r"phoenixmldb-cluster allow [\d.]+", refusal)
+        assert advice, refusal
+        run("docker", "exec", containers[0], *advice[0].split())
+        assert run(*other) == f"{SAMPLE_ORDERS}\n"
         wait_until(lambda: inspect(containers[0])["State"]["Health"]["Status"] == "healthy", "the health check")
     finally:
         run(*compose, "down", "--volumes", "--timeout=1")
