@@ -80,3 +80,19 @@ def test_the_last_state_is_shown_if_polls_already_fail(page: Page, cluster: Clus
     page.get_by_role("link", name="Cluster", exact=True).click()
     expect(page.get_by_text("This is the state as of")).to_be_visible()
     expect(page.get_by_role("article")).to_have_count(3)
+
+
+def test_an_untrusted_host_is_told_how_to_be_admitted(page: Page) -> None:
+    with Cluster(1, shards=1, server_arguments=["--trusted-proxies", "127.0.0.1"]) as own:
+        own.cli("allow", "10.1.0.0/16")
+        page.set_extra_http_headers({"X-Forwarded-For": "10.0.0.7"})
+        page.goto(f"{own.url()}/ui/#cluster")
+        expect(page.get_by_role("alert")).to_contain_text("On a node, run: phoenixmldb-cluster allow 10.0.0.7")
+        own.cli("allow", "10.0.0.7")
+        button(page, "Retry").click()
+        expect(region(page, "Trusted hosts")).to_contain_text("Loopback, members, 10.0.0.7, 10.1.0.0/16")
+
+        own.cli("allow", "--undo", "10.0.0.7")
+        own.add_user("anna", "admin", own.password)
+        page.reload()
+        expect(page.get_by_role("main")).to_contain_text("or on a node, run: phoenixmldb-cluster allow 10.0.0.7")

@@ -150,6 +150,23 @@ export function events(cluster) {
   );
 }
 
+/** Who is served without credentials. @param {Cluster} cluster */
+export function trustedHosts({ security, securityDetails: details }) {
+  if (!details) return h("p", "muted", "Unknown.");
+  if (security?.includes("login;")) return h("p", "muted", "None. Every client must sign in.");
+  const until = details.adoptingHosts ? "the first document is stored" : !details.hostsEnforced && "the upgrade is finalized";
+  return [
+    h("p", "", ["Loopback", "members", ...abbreviate(details.trustedHosts ?? [])].join(", ")),
+    until && h("p", "", `Any private host is also served until ${until}.`),
+    h(
+      "p",
+      "muted",
+      "These hosts need no credentials. To add one, run on a node: ",
+      h("code", "", "phoenixmldb-cluster allow ADDRESS"),
+    ),
+  ];
+}
+
 /** @param {Cluster} cluster */
 export function moves(cluster) {
   if (cluster.moves.length === 0) return undefined;

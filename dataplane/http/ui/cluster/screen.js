@@ -5,7 +5,7 @@ import { h, patch } from "../shared/dom.js";
 import { time } from "../shared/format.js";
 import { DRAWN_NODES_MAX, DRAWN_SHARDS_MAX, LISTED_ENTRIES_MAX } from "../shared/limits.js";
 import { card, errorNotice, loading, notice } from "../shared/widgets.js";
-import { events, moves, nodeCard, problems, requestRate, SPARKLINE_POINTS, split, tiles } from "./overview.js";
+import { events, moves, nodeCard, problems, requestRate, SPARKLINE_POINTS, split, tiles, trustedHosts } from "./overview.js";
 import { RunningQueries } from "./running-queries.js";
 import { legend, shardMap } from "./shard-map.js";
 import { NodeTable, ShardTable } from "./tables.js";
@@ -43,6 +43,7 @@ export class ClusterScreen {
   #nodeTable = new NodeTable();
   #shardTable = new ShardTable();
   #events = h("div", { class: "feed", tabindex: 0 });
+  #trustedHosts = h("div", "stack padded");
   #report = h(
     "div",
     { class: "stack loose", hidden: true },
@@ -57,6 +58,7 @@ export class ClusterScreen {
       card("Events", undefined, this.#events),
       card("Running queries", undefined, this.#queries.element),
     ),
+    card("Trusted hosts", undefined, this.#trustedHosts),
   );
   element = h("div", "page stack loose", this.#notices, this.#report);
   #listener = () => this.#render();
@@ -88,6 +90,7 @@ export class ClusterScreen {
     this.#renderNodes(cluster);
     this.#renderShards(cluster);
     patch(this.#events, events(cluster));
+    patch(this.#trustedHosts, trustedHosts(cluster));
     if (error) return;
     this.#renderNotices(cluster);
     this.#queries.refresh();

@@ -21,11 +21,14 @@ const PHRASES = [
   [/create one with phoenixmldb-cluster index create/, "create one on the Documents screen:"],
   [/use put --binary, or \?binary=true in HTTP/, "upload it as a file"],
   [/container info names the schemas/, "the container's Settings name its schemas"],
+  [/^log in with phoenixmldb-cluster login; or /, "sign in, or "],
   [/^GET \/v1\/\w+ lists the/, "the Modules screen lists the"],
 ];
 
 const COMMAND = /phoenixmldb-(cluster|admin|server) |\bcurl\b|(^|[\s(])--[a-z]/;
 const CLUSTER_COMMAND = /phoenixmldb-cluster (status|shards|ready|members|queries)\b/;
+/** Only an operator can admit a host or a proxy, and not from a console that is shut out. */
+const ADMISSION = /phoenixmldb-cluster allow |--trusted-proxies /;
 
 /** @param {string} text */
 export function reword(text) {
@@ -36,7 +39,7 @@ export function reword(text) {
 export function consoleAdvice(code, help) {
   // The name of a setting is enough without its flag.
   const text = reword(help).replace(/ \(--[a-z-]+\)/g, "");
-  if (!COMMAND.test(text)) return text;
+  if (!COMMAND.test(text) || ADMISSION.test(text)) return text;
   if (Object.hasOwn(BY_CODE, code)) return BY_CODE[code];
   const kept = text.split("; ").filter((clause) => !COMMAND.test(clause));
   if (CLUSTER_COMMAND.test(text)) return [...kept, SEE_CLUSTER].join("; ");

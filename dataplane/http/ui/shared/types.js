@@ -48,6 +48,8 @@
  *   moves: {shard: number, from: string, to: string, percent: number}[],
  *   operations?: {kind: string, done: number, all: number, waitsFor: string, estimatedMs?: number,
  *     steps: {group: string, to: string, percent: number}[]}[],
+ *   security?: string,
+ *   securityDetails?: {level: string, trustedHosts?: string[], adoptingHosts?: boolean, hostsEnforced?: boolean} | null,
  *   settings: {replicationFactor: number} | null}} Cluster
  * @typedef {{nodes: number, healthyNodes: number, unhealthyNodes: {name: string, state: string}[],
  *   unavailableShards: number, leaderChanges: number, readsPerS: number, writesPerS: number, queriesPerS: number,
