@@ -67,7 +67,7 @@ impl BackupError {
             }
             Self::Order { .. } => "this is a bug in the database; please report it",
             Self::Passphrase => {
-                "use the passphrase the backup was created with, or omit --with-secrets to restore only the documents"
+                "use the passphrase the backup was created with, or replace --with-secrets by --data-only to restore only the containers"
             }
             Self::Foreign { .. } => "the archive has been modified; use the original backup file",
         }

@@ -32,7 +32,7 @@
 //! | `input` | where an archive is read from |
 //! | [`encryption`] | whole archives in the `age` format |
 //! | [`repository`] | dated archives, their chains and their retention |
-//! | [`secrets`] | users, roles and keys, as earlier releases encrypted them |
+//! | [`secrets`] | users, roles and keys, encrypted with a passphrase |
 //! | [`error`] | why an archive is refused |
 
 #![allow(missing_docs)] // In the modules of the format, most comments would only repeat a name.

@@ -32,7 +32,13 @@ pub const FILES_MAX: usize = 2_000_000;
 /// keep up with the cluster's writes.
 pub const LAYERS_MAX: usize = 16;
 
-/// Most memory that an archive may ask for to make a key of its passphrase, in KiB: four times what releases have written, within what a restore may use.
+/// Memory that makes a key of a passphrase, in KiB: what RFC 9106 recommends where gigabytes are too much.
+pub const SECRETS_KIB_DEFAULT: u32 = 64 << 10;
+
+/// How often that memory is gone through, in passes: from the same recommendation.
+pub const SECRETS_PASSES_DEFAULT: u32 = 3;
+
+/// Most memory that an archive may ask for, in KiB: room for later releases, within what a restore may use.
 pub const SECRETS_KIB_MAX: u32 = 256 << 10;
 
 /// Most passes that an archive may ask for: with the most memory they take some seconds.

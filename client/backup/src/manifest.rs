@@ -44,7 +44,7 @@ pub struct Manifest {
     /// `None` from releases up to 0.6.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub configuration: Option<Configuration>,
-    /// Users, roles and keys, as releases up to 0.6.0 stored them on request.
+    /// Users, roles and keys, if they are encrypted with a passphrase. `configuration` then lacks them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secrets: Option<Secrets>,
     /// If there are any, they hold all documents.

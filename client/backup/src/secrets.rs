@@ -1,8 +1,7 @@
-//! Users, roles and keys in a backup of release 0.6.0 or earlier. They are encrypted with a passphrase, of which argon2id makes a key
-//! for ChaCha20-Poly1305.
+//! Users, roles and keys in a backup, encrypted with a passphrase: argon2id makes a key of it, for ChaCha20-Poly1305.
 
 use crate::error::BackupError;
-use crate::limits::{SECRETS_KIB_MAX, SECRETS_PASSES_MAX};
+use crate::limits::{SECRETS_KIB_DEFAULT, SECRETS_KIB_MAX, SECRETS_PASSES_DEFAULT, SECRETS_PASSES_MAX};
 use argon2::{Algorithm, Argon2, Params, Version};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -34,6 +33,15 @@ fn nonce() -> Nonce {
 }
 
 impl Secrets {
+    /// Encrypts a text. The salt has to be random.
+    pub fn encrypt(text: &[u8], passphrase: &str, salt: [u8; 16]) -> Result<Self, BackupError> {
+        let (memory_kib, passes, salt) = (SECRETS_KIB_DEFAULT, SECRETS_PASSES_DEFAULT, BASE64_STANDARD.encode(salt));
+        let secrets = Self { method: METHOD.to_owned(), memory_kib, passes, salt, content: String::new() };
+        let mut content = text.to_vec();
+        secrets.key(passphrase)?.seal_in_place_append_tag(nonce(), Aad::empty(), &mut content).map_err(damaged)?;
+        Ok(Self { content: BASE64_STANDARD.encode(content), ..secrets })
+    }
+
     /// Errors: the passphrase is another one, or no writer has made this.
     pub fn decrypt(&self, passphrase: &str) -> Result<Vec<u8>, BackupError> {
         let mut content = BASE64_STANDARD.decode(&self.content).map_err(damaged)?;
@@ -66,7 +74,8 @@ mod tests {
 
     #[test]
     fn only_the_passphrase_opens_the_secrets() {
-        let secrets = serde_json::from_str::<Secrets>(WRITTEN).unwrap();
+        let secrets = Secrets::encrypt(b"the users", "correct horse battery", [7; 16]).unwrap();
+        assert_eq!(serde_json::to_string(&secrets).unwrap(), WRITTEN);
         assert_eq!(secrets.decrypt("correct horse battery").unwrap(), b"the users");
         assert!(matches!(secrets.decrypt("correct horse battery "), Err(BackupError::Passphrase)));
     }

@@ -152,7 +152,6 @@ impl<W: Write> Writer<W> {
         Self { configuration, ..self }
     }
 
-    /// For the copy of an archive that release 0.6.0 or an earlier one has written.
     #[must_use]
     pub(crate) fn with_secrets(self, secrets: Option<Secrets>) -> Self {
         Self { secrets, ..self }

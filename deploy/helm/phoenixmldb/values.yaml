@@ -177,7 +177,8 @@ backup:
   encryptTo: []
   # A Secret whose key `identity` holds the secret key. Only the restore Job mounts it.
   identitySecret: ""
-  # A Secret whose key `passphrase` opens the users in a backup of release 0.6.0 or earlier. Only the restore Job mounts it.
+  # A Secret whose key `passphrase` encrypts the users in backups, and opens them in restores. The API key must then belong
+  # to an administrator.
   passphraseSecret: ""
   # Pauses the schedules. Set it while you restore.
   suspend: false

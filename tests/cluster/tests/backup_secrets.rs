@@ -169,6 +169,13 @@ async fn a_restore_is_never_more_open_than_its_source() {
     let (code, why) = refused(&backup("ida", &["--to", &one]));
     assert!(code == 4 && why.contains("ida needs get:salaries"), "{code} {why}");
     ok(&backup("ida", &["--to", &one, "--container", "orders"])).clear();
+    let sealed = folders[0].path().join("sealed.tar").display().to_string();
+    let with_secrets = ["--with-secrets", "--passphrase-file", &password];
+    let (code, why) = refused(&backup("otto", &[&["--to", &sealed][..], &with_secrets].concat()));
+    assert!(code == 4 && why.contains("otto needs admin"), "{code} {why}");
+    ok(&backup("anna", &[&["--to", &sealed][..], &with_secrets].concat())).clear();
+    let stored = String::from_utf8_lossy(&std::fs::read(&sealed).unwrap()).into_owned();
+    assert!(!stored.contains("$argon2") && !stored.contains("auditor"));
     drop(node);
 
     let (node, open) = single_with(folders[1].path(), &["--shards", "1"]).await;
@@ -185,7 +192,10 @@ async fn a_restore_is_never_more_open_than_its_source() {
         let (code, error) = refused(&restore(from, more));
         assert!(code == 8 && error.contains(why), "{code} {error}");
     }
+    // Only the encrypted users have that role.
+    assert!(refused(&restore(&sealed, &with_secrets)).1.contains("has different permissions"));
     open.remove_role("auditor").await.unwrap();
+    ok(&restore(&sealed, &[&with_secrets[..], &["--dry-run"]].concat())).clear();
     ok(&restore(&scheduled, &[&login[..], &["--dry-run"]].concat())).clear();
     assert!(open.who_am_i().await.unwrap().open && open.list_containers(false).await.unwrap().is_empty());
     // The second run is that after a lost response.
@@ -204,7 +214,7 @@ async fn a_restore_is_never_more_open_than_its_source() {
     let old = concat!(env!("CARGO_MANIFEST_DIR"), "/../../client/backup/golden/format-1-secrets.tar");
     let restore = |more: &[&str]| cli(&at, &[&["restore", "--from", old], more].concat());
     assert!(refused(&restore(&[])).1.contains("--passphrase-file"));
-    assert!(refused(&restore(&["--passphrase-file", &password])).1.contains("wrong passphrase for this backup"));
+    assert!(refused(&restore(&with_secrets)).1.contains("wrong passphrase for this backup"));
     let as_windows_saves_it = file("phrase.txt", "\u{feff}über sieben Brücken\r\n");
     ok(&restore(&["--with-secrets", "--passphrase-file", &as_windows_saves_it])).clear();
     assert_eq!(refusal(open.query("1").await).code, Code::Unauthenticated);

@@ -217,6 +217,7 @@ def test_jobs_reach_a_bucket_without_the_claim(offline):
         variables = {variable["name"]: variable["value"] for variable in only_container(pod)["env"]}
         assert (variables["AWS_ENDPOINT_URL"], variables["AWS_REGION"]) == ("https://s3.example.com:9000", "eu-1")
         assert secret_at(pod, variables["AWS_CA_BUNDLE"]) == ("s3-authority", "ca.crt")
+        assert secret_at(pod, *flag(pod, "--passphrase-file")) == ("backup-passphrase", "passphrase")
         assert only_container(pod)["envFrom"] == [{"secretRef": {"name": "aws"}}]
         assert (pod["spec"]["serviceAccountName"], pod["metadata"]["annotations"]) == ("backups", {"note": "1"})
         assert not any("persistentVolumeClaim" in volume for volume in pod["spec"]["volumes"])
@@ -231,8 +232,6 @@ def test_only_the_restore_gets_the_secret_key(rendered):
     backup, restore = job_pods(rendered["bucket"])
     assert flag(backup, "--encrypt-to") == BUCKET["encryptTo"]
     assert "identity" not in json.dumps(backup)
-    assert "passphrase" not in json.dumps(backup)
-    assert secret_at(restore, *flag(restore, "--passphrase-file")) == ("backup-passphrase", "passphrase")
     assert secret_at(restore, *flag(restore, "--identity")) == ("backup-identity", "identity")
 
 

@@ -4,7 +4,7 @@ use crate::Configuration;
 use crate::job::{Cause, JobError, needs_upgrade};
 use phoenixmldb_access::roles::ANONYMOUS;
 use phoenixmldb_client::admin_v1::ExportAccessResponse;
-use phoenixmldb_client::{Client, ClientError};
+use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_types::Access;
 
 /// A configuration, and what the node has not told of it.
@@ -24,8 +24,15 @@ pub(crate) fn parse_access(text: &[u8]) -> Result<Access, JobError> {
 }
 
 pub(crate) async fn observe(client: &Client) -> Result<Observed, JobError> {
-    let me = client.who_am_i().await?;
-    let (exported, access, refusal) = match client.export_configuration().await {
+    let exported = client.export_configuration().await;
+    let me = match client.who_am_i().await {
+        // A node without access control has nothing to protect.
+        Err(error) if error.code() == Some(Code::Unsupported) => {
+            return Ok(Observed { configuration: Configuration::default(), refusal: None });
+        }
+        me => me?,
+    };
+    let (exported, access, refusal) = match exported {
         Ok(exported) => {
             let access = parse_access(&exported.access)?;
             (exported, access, None)

@@ -107,7 +107,7 @@ pub struct Started<'a> {
     marks: Marks,
 }
 
-/// Examines the cluster without changing it. `users` are the decrypted secrets of a backup of an earlier release.
+/// Examines the cluster without changing it. `users` are the decrypted secrets, if the backup has any.
 #[phoenixmldb_types::boxed]
 pub async fn prepare<'a>(
     context: Context<'a>,
@@ -120,8 +120,11 @@ pub async fn prepare<'a>(
     targets::find(&client, selection.archive, &mut selection.targets, is_whole).await?;
     let manifest = selection.archive.manifest();
     let decrypted = users.as_deref().map(parse_access).transpose()?;
-    let decrypted =
-        decrypted.map(|access| Configuration { has_users: !access.is_open(), access, ..Configuration::default() });
+    let decrypted = decrypted.map(|access| Configuration {
+        has_users: !access.is_open(),
+        access,
+        ..manifest.configuration.clone().unwrap_or_default()
+    });
     let changes = match decrypted.as_ref().or(manifest.configuration.as_ref()) {
         _ if selection.options.data_only => Changes::default(),
         Some(source) => Changes::plan(observer, &client, manifest, source, &selection.targets, is_whole).await?,

@@ -19,6 +19,11 @@ pub(super) async fn saved(
     if refusal.is_some() {
         configuration.access.roles.insert(ANONYMOUS.to_owned(), Vec::new());
     }
+    if what.sealed_secrets.is_some() {
+        configuration.access.users.clear();
+        configuration.access.keys.clear();
+        configuration.access.roles.retain(|name, _| name == ANONYMOUS);
+    }
     let Configuration { has_users, tls_required, ref access, ref settings, .. } = configuration;
     if !what.containers.is_empty() {
         let roles = access.roles.get_key_value(ANONYMOUS).map(|(name, grants)| (name.clone(), grants.clone()));
@@ -35,7 +40,7 @@ pub(super) async fn saved(
         }
         _ => {}
     }
-    if has_users && access.users.is_empty() {
+    if has_users && access.users.is_empty() && what.sealed_secrets.is_none() {
         observer.note("this account may not list users, so the backup records only how the cluster is protected");
     }
     Ok(configuration)

@@ -35,7 +35,7 @@ use crate::encryption::Recipients;
 use crate::job::{JobError, Observer};
 use crate::storage::Storage;
 use crate::tasks::{Context, Workers};
-use crate::{Archive, Input};
+use crate::{Archive, Input, Secrets};
 use overwrite::unfinished_restores;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::LastBackup;
@@ -60,6 +60,8 @@ pub struct Options {
     pub overwrite: bool,
     /// The keys to encrypt to; without any, the archive is not encrypted.
     pub recipients: Recipients,
+    /// The users, roles and API keys, encrypted. The archive then has no other copy of them.
+    pub sealed_secrets: Option<Secrets>,
     /// The longest time to read at one timestamp; by default, as long as the cluster retains it.
     pub round: Option<Duration>,
     /// Who reads the documents. The nodes write them to volumes beside the archive.

@@ -202,7 +202,7 @@ pub(super) async fn write(
                 }
             }
             let configuration = Box::pin(configuration::saved(observer, client, what, &mut missing)).await?;
-            let writer = writer.with_configuration(Some(configuration));
+            let writer = writer.with_configuration(Some(configuration)).with_secrets(what.sealed_secrets.clone());
             let (output, manifest) = writer.finish(source(&cluster, at), since, containers)?;
             let stored = output.finish()?;
             return Ok(Written {

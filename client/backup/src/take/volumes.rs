@@ -259,7 +259,8 @@ pub(super) async fn write(
     let output = what.recipients.wrap(Measured::new(destination))?;
     let writer = Writer::new(output, Timestamp(snapshot.at).ms() / 1_000)
         .with_volumes(volumes)
-        .with_configuration(Some(configuration));
+        .with_configuration(Some(configuration))
+        .with_secrets(what.sealed_secrets.clone());
     let since = base.map(|base| base.record.as_base());
     let (output, manifest) = writer.finish(source(&cluster, snapshot.at), since, containers)?;
     let stored = output.finish()?;

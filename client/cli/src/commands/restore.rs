@@ -50,7 +50,7 @@ pub(crate) struct Restore {
     #[arg(long)]
     no_expiry: bool,
     /// Restore only containers, without the users, protection and settings of the backup; this can expose them
-    #[arg(long)]
+    #[arg(long, conflicts_with = "with_secrets")]
     data_only: bool,
     /// Have the nodes read the volumes of a backup that they have written, in parallel
     #[arg(long)]
@@ -89,7 +89,11 @@ impl Command for Restore {
                 None => error,
             }
         })?;
-        let users = if self.data_only { None } else { self.secrets.open(&global, archive.manifest())? };
+        let users = if self.data_only {
+            None
+        } else {
+            self.secrets.open(&global, archive.manifest(), options.container.is_none())?
+        };
         let prepared =
             restore::prepare(Context { client: &client, storage: &storage, observer: &out }, selection, users).await?;
         let checked =

@@ -55,9 +55,9 @@
 {{- $files = append $files (dict "name" "identity" "secret" $backup.identitySecret "key" "identity") }}
 {{- $args = append $args "--identity=/etc/phoenixmldb/identity/identity" }}
 {{- end }}
-{{- if and $backup.passphraseSecret (eq .component "restore") }}
-{{- $files = append $files (dict "name" "passphrase" "secret" $backup.passphraseSecret "key" "passphrase") }}
-{{- $args = append $args "--passphrase-file=/etc/phoenixmldb/passphrase/passphrase" }}
+{{- with $backup.passphraseSecret }}
+{{- $files = append $files (dict "name" "passphrase" "secret" . "key" "passphrase") }}
+{{- $args = concat $args (list "--with-secrets" "--passphrase-file=/etc/phoenixmldb/passphrase/passphrase") }}
 {{- end }}
 {{- range $key, $value := dict "args" $args "files" $files "env" $env "resources" $backup.resources "annotations" $backup.podAnnotations "serviceAccountName" $backup.serviceAccountName }}
 {{- $_ := set $pod $key $value }}

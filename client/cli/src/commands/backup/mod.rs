@@ -6,7 +6,7 @@
 //! | `inspect` | `backup ls` and `backup verify` |
 //! | `origin` | what `restore`, `restore-node` and `verify` read |
 //! | `keys` | the keys of encrypted archives |
-//! | `secrets` | the passphrase of a backup of an earlier release, for `restore` |
+//! | `secrets` | users, roles and keys under a passphrase; also for `restore` |
 //! | `interruption` | Ctrl-C; also for `restore` |
 
 mod inspect;
@@ -24,7 +24,7 @@ use crate::values::{duration, moment};
 use interruption::unless_interrupted;
 use keys::IdentityFlags;
 use origin::OriginFlags;
-use phoenixmldb_backup::storage::{is_dash, shown};
+use phoenixmldb_backup::storage::{check_one_input, is_dash, shown};
 use phoenixmldb_backup::take;
 use phoenixmldb_backup::tasks::Workers;
 use phoenixmldb_types::ContainerName;
@@ -41,6 +41,7 @@ Examples:
   phoenixmldb-cluster backup --to backup.tar --overwrite
   phoenixmldb-cluster backup --repository backups --keep 7d
   phoenixmldb-cluster backup --to orders.tar --container orders --at 2026-01-31T12:00:00Z
+  phoenixmldb-cluster backup --to all.tar --with-secrets --passphrase-file password.txt
 
 A backup has the documents with their dates and history, the users and the
 settings. An administrator's also has password hashes; see --encrypt-to.
@@ -106,6 +107,8 @@ struct What {
     resume: bool,
     #[command(flatten)]
     identities: IdentityFlags,
+    #[command(flatten)]
+    secrets: secrets::SecretFlags,
     /// Maximum time spent reading at one timestamp [default: as long as the cluster retains its versions]
     #[arg(long, hide = true, value_parser = duration)]
     round: Option<Duration>,
@@ -195,14 +198,17 @@ impl Backup {
         let begun = Instant::now();
         let storage = what.identities.storage(global)?;
         // What may read standard input comes first, while Ctrl-C still ends the process at once.
+        check_one_input(&[what.since.as_deref(), what.secrets.passphrase_file()])?;
         let since = to.as_deref().zip(what.since.as_deref());
         let base = since.map(|(to, since)| take::open_base(&storage, to, since)).transpose()?;
+        let sealed_secrets = what.secrets.take(global, &client).await?;
         let options = take::Options {
             containers: what.containers,
             at: what.at,
             stale: what.stale,
             overwrite: what.overwrite,
             recipients: keys::recipients(&what.encrypt_to)?,
+            sealed_secrets,
             round: what.round,
             workers: if what.via_nodes { Workers::Nodes } else { Workers::Here },
             resume: what.resume,

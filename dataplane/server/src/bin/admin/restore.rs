@@ -60,11 +60,11 @@ pub(crate) struct Restore {
     /// Keep the database even if a document, an index, a schema or a setting could not be restored
     #[arg(long)]
     allow_partial: bool,
-    /// Fail unless the backup has users
-    #[arg(long, hide = true)]
+    /// The backup has users that are encrypted with a passphrase
+    #[arg(long, conflicts_with = "data_only")]
     with_secrets: bool,
-    /// File with the passphrase of a backup that release 0.6.0 or earlier took with --with-secrets, or - for standard input [default: prompt]
-    #[arg(long, value_name = "FILE")]
+    /// File containing the passphrase of the secrets, or - for standard input [default: prompt]
+    #[arg(long, value_name = "FILE", requires = "with_secrets")]
     passphrase_file: Option<PathBuf>,
 }
 

@@ -2,11 +2,11 @@
 
 use super::container::Container;
 use crate::shared::{create, load};
-use phoenixmldb_client::documents::{NewDocument, PutOptions, UpdateOptions};
+use phoenixmldb_client::documents::{ListOptions, NewDocument, PutOptions, UpdateOptions};
 use phoenixmldb_client::v1::purge_history_request::Documents;
 use phoenixmldb_client::v1::{ContainerRules, ContainerSettings, RulesChange};
 use phoenixmldb_cluster_tests::answers::Query;
-use phoenixmldb_cluster_tests::until;
+use phoenixmldb_cluster_tests::{cli, ok, until};
 use rand::seq::IteratorRandom;
 
 #[derive(Clone, Copy, Debug)]
@@ -18,11 +18,20 @@ pub(super) enum Lifecycle {
     Restore,
     Expiry,
     Schema,
+    Backup,
 }
 
 impl Lifecycle {
-    pub(super) const ALL: [Self; 7] =
-        [Self::Purge, Self::Undelete, Self::Swap, Self::Revert, Self::Restore, Self::Expiry, Self::Schema];
+    pub(super) const ALL: [Self; 8] = [
+        Self::Purge,
+        Self::Undelete,
+        Self::Swap,
+        Self::Revert,
+        Self::Restore,
+        Self::Expiry,
+        Self::Schema,
+        Self::Backup,
+    ];
 }
 
 impl Container {
@@ -34,6 +43,7 @@ impl Container {
             Lifecycle::Revert => self.revert(false).await,
             Lifecycle::Restore => self.restore().await,
             Lifecycle::Expiry => self.expire().await,
+            Lifecycle::Backup => self.compare_with_restored_copy().await,
             Lifecycle::Schema => self.set_schema().await,
         }
     }
@@ -97,6 +107,31 @@ impl Container {
             let options = PutOptions { metadata, ..PutOptions::default() };
             self.client.restore_document(self.definition.name, &name, content, options).await.unwrap();
         }
+    }
+
+    /// A restore of the container has the same versions, now and at every earlier timestamp of the model.
+    async fn compare_with_restored_copy(&self) {
+        let name = self.definition.name;
+        let settings = ContainerSettings { history_ms: Some(3_600_000), expire_after_ms: None };
+        self.client.update_container(name, settings).await.unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("backup.tar").display().to_string();
+        let now = Query::new(format!("count(collection('{name}'))")).ask(&self.client).await.timestamp();
+        // A name that was in use before cannot be read at earlier timestamps.
+        let copy = format!("copy-{now}");
+        ok(&cli(&self.client.nodes(), &["backup", "--to", &file, "--container", name])).clear();
+        ok(&cli(&self.client.nodes(), &["restore", "--from", &file, "--container", name, "--as", &copy])).clear();
+        for at_timestamp in self.history.iter().map(|(at, _)| Some(*at)).chain([None]) {
+            let mut listings = Vec::new();
+            for container in [name, copy.as_str()] {
+                let options = ListOptions { page_size: 10_000, at_timestamp, ..ListOptions::default() };
+                let listed = self.client.list_documents_with(container, options).await.unwrap().documents;
+                listings
+                    .push(Vec::from_iter(listed.into_iter().map(|info| (info.name, info.version, info.created_ms))));
+            }
+            assert_eq!(listings[0], listings[1], "{name} at {at_timestamp:?}");
+        }
+        self.client.delete_container(&copy, false).await.unwrap();
     }
 
     /// Every later write has to pass the fence of this schema, which accepts all documents.
