@@ -86,16 +86,6 @@ pub mod violations;
 
 pub use status::{ErrorClass, PublicError};
 
-impl v1::Variable {
-    /// An empty sequence that JSON updates reject. A variable without values is null, which they store.
-    #[must_use]
-    pub fn empty_sequence(name: impl Into<String>) -> Self {
-        // A null adds no item. Unlike a new type or field, this form is understood by nodes of every release.
-        let null = v1::TypedValue { r#type: "json".to_owned(), value: "null".to_owned() };
-        Self { name: name.into(), values: vec![null.clone(), null] }
-    }
-}
-
 impl v1::Obstacle {
     /// The form that the HTTP API and the command line share.
     #[must_use]

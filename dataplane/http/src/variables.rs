@@ -3,7 +3,6 @@
 use crate::json;
 use crate::limits::PARSED_VALUES_MAX;
 use crate::parameters::quoted;
-use axum::http::{HeaderMap, header};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{TypedValue, Variable};
 use phoenixmldb_types::Code;
@@ -39,13 +38,7 @@ fn items(json: &str) -> Option<Vec<TypedValue>> {
     }
 }
 
-/// Whether the request is from one of our client libraries. Up to 0.6.0, those for Python and Java send null as `[]`.
-fn is_from_library(headers: &HeaderMap) -> bool {
-    let agent = headers.get(header::USER_AGENT);
-    agent.map_or(headers.contains_key("phoenixml-cluster"), |agent| agent == "phoenixmldb-python")
-}
-
-pub(crate) fn from_json(raw: Option<&RawValue>, headers: &HeaderMap) -> Result<Vec<Variable>, Problem> {
+pub(crate) fn from_json(raw: Option<&RawValue>) -> Result<Vec<Variable>, Problem> {
     if raw.is_some_and(|raw| json::count_values(raw.get()) > PARSED_VALUES_MAX) {
         return Err(Problem::new(Code::TooLarge, format!("the variables have more than {PARSED_VALUES_MAX} values")));
     }
@@ -57,8 +50,7 @@ pub(crate) fn from_json(raw: Option<&RawValue>, headers: &HeaderMap) -> Result<V
             Problem::invalid(format!("the variable {} must be {expected}", quoted(&name)))
                 .help(r#"pass a map or an array as {"type": "json", "value": "JSON TEXT"}"#)
         })?;
-        let is_empty_list = values.is_empty() && value.get().starts_with('[') && !is_from_library(headers);
-        Ok(if is_empty_list { Variable::empty_sequence(name) } else { Variable { name, values } })
+        Ok(Variable { name, values })
     };
     variables.into_iter().map(variable).collect()
 }
@@ -66,10 +58,9 @@ pub(crate) fn from_json(raw: Option<&RawValue>, headers: &HeaderMap) -> Result<V
 /// The variables of a JSON body, and those of the URL that the body does not have.
 pub(crate) fn from_request<'a>(
     body: Option<&RawValue>,
-    headers: &HeaderMap,
     parameters: impl Iterator<Item = (&'a str, &'a str)>,
 ) -> Result<Vec<Variable>, Problem> {
-    let mut variables = from_json(body, headers)?;
+    let mut variables = from_json(body)?;
     let mut in_url = from_parameters(parameters);
     if !in_url.is_empty() {
         let in_body: HashSet<&str> = variables.iter().map(|variable| variable.name.as_str()).collect();

@@ -317,15 +317,6 @@ def test_a_late_error_of_a_csv_query_is_not_an_outage(db: Client) -> None:
     assert raised.value.xquery_code == "SENR0001"
 
 
-def test_an_empty_tuple_is_not_null(db: Client, container: Container) -> None:
-    container.put("a.json", {"n": 1})
-    merge = f"declare variable $v external; dbxml:json-merge(doc('{container.name}/a.json'), map {{ 'n': $v }})"
-    with pytest.raises(phoenixmldb.QueryError, match="is an empty result"):
-        db.update(merge, {"v": ()})
-    db.update(merge, {"v": None})
-    assert db.query(f"count(doc('{container.name}/a.json')/map/*)")[0] == 0
-
-
 def test_variables_keep_all_their_digits(db: Client) -> None:
     numbers = (89445001021983048201, -(10**40) - 1, Decimal("0.1234567890123456789012345678901"), Decimal("1E-30"))
     assert tuple(db.query(IDENTITY, {"v": numbers})) == numbers

@@ -17,16 +17,10 @@ internal static class Variables
     private static JsonNode? Sequence(string name, object? value) => value switch
     {
         null => null,
-        IEnumerable items and not (string or byte[] or JsonNode or IDictionary) => Items(name, items),
+        IEnumerable items and not (string or byte[] or JsonNode or IDictionary) =>
+            new JsonArray([.. items.OfType<object>().Select(item => Item(name, item))]),
         _ => Item(name, value),
     };
-
-    private static JsonArray Items(string name, IEnumerable items)
-    {
-        var encoded = new JsonArray([.. items.OfType<object>().Select(item => Item(name, item))]);
-        // Nodes read [] from a client library as null. Several nulls are an empty sequence.
-        return encoded.Count > 0 ? encoded : new JsonArray(Typed("json", "null"), Typed("json", "null"));
-    }
 
     private static JsonObject Item(string name, object value) => value switch
     {

@@ -62,14 +62,7 @@ def named_json_text(what: str, value: object, decimal_format: str = "") -> str:
 
 
 def encode_variables(variables: Mapping[str, object]) -> dict[str, object]:
-    return {name.removeprefix("$"): _encode_variable(name, value) for name, value in variables.items()}
-
-
-def _encode_variable(name: str, value: object) -> list[object] | None:
-    if value is None:
-        return None
-    # Nodes read [] from this library as null, as releases up to 0.6.0 meant it. Several nulls are an empty sequence.
-    return _encode_sequence(name, value) or [{"type": "json", "value": "null"}] * 2
+    return {name.removeprefix("$"): _encode_sequence(name, value) for name, value in variables.items()}
 
 
 def _encode_sequence(name: str, value: object) -> list[object]:

@@ -45,13 +45,8 @@ impl QueryRequest {
         let parsed: Vec<Sequence> =
             run_blocking(bytes, || values.iter().map(|value| value.parse()).collect::<Result<_>>())?;
         let items: Vec<Item> = parsed.iter().flat_map(Sequence::iter).collect();
-        let is_null = match values {
-            // For an endpoint, this is an omitted parameter.
-            [] => self.invocation.is_none(),
-            [_] => items.is_empty(),
-            _ => false,
-        };
-        if is_null {
+        // Clients pass null as no values. For an endpoint, that is an omitted parameter, and null is passed as JSON.
+        if items.is_empty() && (self.invocation.is_none() || !values.is_empty()) {
             self.structured_variables.push((name.clone(), Sequence::Null));
         }
         match items.iter().map(|item| item.as_atomic().cloned()).collect() {

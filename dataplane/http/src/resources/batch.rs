@@ -9,7 +9,6 @@ use crate::limits::{BATCH_BODY_BYTES_MAX, BATCH_OPERATIONS_MAX, BATCH_VALUES_MAX
 use crate::media::{ContentType, JSON};
 use crate::parameters::{isolation, number, wrong_value};
 use crate::{json, variables, views};
-use axum::http::HeaderMap;
 use axum::response::Response;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
@@ -99,7 +98,7 @@ struct Update<'a> {
     container: Option<String>,
 }
 
-fn statement(text: &str, what: &str, headers: &HeaderMap) -> Result<Statement, Problem> {
+fn statement(text: &str, what: &str) -> Result<Statement, Problem> {
     let version = |version: Option<String>| version.map(|version| number("ifVersion", &version)).transpose();
     Ok(match json::parse::<Tag>(text, what)?.op.as_str() {
         "put" => {
@@ -130,7 +129,7 @@ fn statement(text: &str, what: &str, headers: &HeaderMap) -> Result<Statement, P
             let default_container = update.container.unwrap_or_default();
             Statement::Execute(TransactionExecuteRequest {
                 query: update.query,
-                variables: variables::from_json(update.variables, headers)?,
+                variables: variables::from_json(update.variables)?,
                 options: Some(QueryOptions { default_container, method: "auto".to_owned(), ..QueryOptions::default() }),
                 ..TransactionExecuteRequest::default()
             })
@@ -139,12 +138,12 @@ fn statement(text: &str, what: &str, headers: &HeaderMap) -> Result<Statement, P
     })
 }
 
-fn parse(text: &str, headers: &HeaderMap) -> Result<AutoCommit, Problem> {
+fn parse(text: &str) -> Result<AutoCommit, Problem> {
     let batch: Batch<'_> = json::parse(text, "the batch")?;
     let mut statements = Vec::new();
     let mut variable_values = 0;
     for (index, operation) in batch.operations.iter().enumerate() {
-        let parsed = statement(operation.get(), &format!("operation {index}"), headers);
+        let parsed = statement(operation.get(), &format!("operation {index}"));
         let parsed = parsed.map_err(|problem| problem.with("operation", index))?;
         if let Statement::Execute(request) = &parsed {
             variable_values += request.variables.iter().map(|variable| 1 + variable.values.len()).sum::<usize>();
@@ -166,7 +165,7 @@ fn parse(text: &str, headers: &HeaderMap) -> Result<AutoCommit, Problem> {
 pub(crate) async fn apply(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
     let kind = ContentType::of(&context.headers);
     kind.require(&context.method, &[JSON])?;
-    let batch = parse(&body.read_text_up_to(BATCH_BODY_BYTES_MAX, &kind).await?, &context.headers)?;
+    let batch = parse(&body.read_text_up_to(BATCH_BODY_BYTES_MAX, &kind).await?)?;
     let committed = batch.run(&context).await?;
     let mut response = json::ok(&with_list(views::commit(&committed.commit), "warnings", &committed.warnings));
     auto_commit::describe(&committed, &mut response);

@@ -69,7 +69,7 @@ impl Request {
         };
         let update = BulkUpdate {
             query: members.query,
-            variables: variables::from_request(members.variables.as_deref(), &context.headers, url.variables())?,
+            variables: variables::from_request(members.variables.as_deref(), url.variables())?,
             default_container: members.container.or(url.string("container")).unwrap_or_default(),
             shard_key: members.shard_key.or(url.string("shardKey")),
             start_after: members.start_after.or(url.string("startAfter")).unwrap_or_default(),

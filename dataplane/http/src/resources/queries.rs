@@ -123,7 +123,7 @@ impl Query {
             optimize: members.optimize.or(optional_flag("optimize")?),
             parallel: members.parallel.or(optional_flag("parallel")?),
         };
-        let variables = variables::from_request(members.variables.as_deref(), &context.headers, url.variables())?;
+        let variables = variables::from_request(members.variables.as_deref(), url.variables())?;
         let isolation = members.isolation.or(url.string("isolation"));
         Ok(Self { text: members.query, variables, options, offset, isolation, is_json_request })
     }

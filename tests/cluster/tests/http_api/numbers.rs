@@ -33,27 +33,6 @@ pub(super) async fn check(api: &Api) {
     expect(404, api.send(&format!("GET {documents}/{ID}.json")).await);
     assert_eq!(api.send(&format!("GET {documents}/{neighbor}.json")).await.body, card(neighbor));
     an_endpoint_stores_what_it_is_given_or_nothing(api, &documents).await;
-    only_null_removes_a_member(api, &documents).await;
-}
-
-async fn only_null_removes_a_member(api: &Api, documents: &str) {
-    let query = "declare variable $v external; dbxml:json-merge(doc('cards/c.json'), map { 'n': $v })";
-    let null = r#"{"type": "json", "value": "null"}"#;
-    let (curl, python) = ("curl/8", "phoenixmldb-python");
-    for (value, agent, is_null) in [
-        ("null", curl, true),
-        (null, curl, true),
-        ("[ ]", curl, false),
-        ("[]", python, true),
-        (&format!("[{null}, {null}]"), python, false),
-    ] {
-        api.request(&format!("PUT {documents}/c.json")).body(JSON, r#"{"n":1}"#).send().await;
-        let body = format!(r#"{{"query": "{query}", "variables": {{"v": {value}}}}}"#);
-        let answer = api.request("POST /v1/update").header("User-Agent", agent).body(JSON, body).send().await;
-        assert_eq!(answer.body.contains("XPTY0004"), !is_null, "{value}: {}", answer.body);
-        let stored = api.send(&format!("GET {documents}/c.json")).await.body;
-        assert_eq!(stored, if is_null { "{}" } else { r#"{"n":1}"# }, "{value} from {agent}");
-    }
 }
 
 async fn an_endpoint_stores_what_it_is_given_or_nothing(api: &Api, documents: &str) {

@@ -50,8 +50,7 @@ pub(crate) fn wire(given: &str) -> Result<Variable, CliError> {
         })
         .collect::<Result<_, _>>()?;
     let name = if name.uri.is_empty() { name.local.to_string() } else { format!("Q{{{}}}{}", name.uri, name.local) };
-    let is_null = matches!(value, Sequence::Null);
-    Ok(if value.is_empty() && !is_null { Variable::empty_sequence(name) } else { Variable { name, values } })
+    Ok(Variable { name, values })
 }
 
 #[cfg(test)]
@@ -76,7 +75,6 @@ mod tests {
         assert_eq!(sent("n=a:=b").1, vec![value("xs:untypedAtomic", "a:=b")]);
         assert_eq!(sent("n=").1, vec![value("xs:untypedAtomic", "")]);
         assert_eq!(sent("n:=()").1, vec![]);
-        assert_eq!(wire("n:=tokenize('')").unwrap(), Variable::empty_sequence("n"));
         for wrong in ["n", "=5", "p:n=5", "n:=1 +", "n:=<a/>", "Q{u=5"] {
             assert_eq!(wire(wrong).unwrap_err().exit, crate::exit::Exit::Usage, "{wrong}");
         }

@@ -37,7 +37,6 @@ final class QueryTest extends ClusterFixture {
         assertBound(Map.of("a", small), "map {\"a\":" + small.toPlainString() + "}");
         assertBound(db.query("<a xmlns='urn:a'/>").single().asElement(), "element <a xmlns=\"urn:a\"/>");
         assertBound(null);
-        assertBound(List.of());
     }
 
     @Test

@@ -25,14 +25,8 @@ final class Variables {
     private Variables() {}
 
     static Object encode(String name, Object value) {
-        Map<String, String> jsonNull = typed("json", "null");
-        if (value == null) {
-            return jsonNull;
-        }
         Collection<?> items = value instanceof Collection<?> sequence ? sequence : Collections.singleton(value);
-        Collection<?> encoded = items.stream().filter(Objects::nonNull).map(item -> item(name, item)).toList();
-        // Nodes read [] from this library as null, as releases up to 0.6.0 meant it. Several nulls are an empty sequence.
-        return encoded.isEmpty() ? Collections.nCopies(2, jsonNull) : encoded;
+        return items.stream().filter(Objects::nonNull).map(item -> item(name, item)).toList();
     }
 
     private static Map<String, String> item(String name, Object value) {
