@@ -81,7 +81,7 @@ async fn a_stylesheet_reads_nothing_until_it_is_approved(holder: &User<'_>, writ
     problem(500, "could not answer", holder.api.send("GET /app/skinned").await);
     let command = format!("query \"dbxml:approve(('{ESCAPED}'), 'plugins')\"");
     problem(500, &command, holder.call("skinned").await);
-    problem(400, "designer does not hold the role", writer.approve(ESCAPED).await);
+    problem(422, "designer does not hold the role", writer.approve(ESCAPED).await);
     writer.put("endpoints/trap", &format!("dbxml:approve('{ESCAPED}', 'plugins')")).await;
     problem(500, "an endpoint cannot approve", holder.send("POST /app/trap", "", "").await);
     expect(200, holder.approve(ESCAPED).await);
