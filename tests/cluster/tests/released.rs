@@ -66,7 +66,14 @@ impl Release {
         drop(self.cluster);
         let fresh = Servers::start(1, 2, &[]).await;
         let [since, full] = ["since.tar", "full.tar"].map(|file| self.files.join(file).display().to_string());
-        drop(ok(&cli(&fresh.endpoints(), &["restore", "--from", &since, "--base", &full])));
+        let restored = cli(&fresh.endpoints(), &["restore", "--from", &since, "--base", &full]);
+        let said = String::from_utf8_lossy(&restored.stderr);
+        // Release 0.6.0 overlooked a duplicate in a JSON array, so one unique index of its sample cannot be built.
+        if self.files.ends_with("39c1baf9") {
+            assert!(restored.status.code() == Some(9) && said.contains("index mails of people has failed"), "{said}");
+        } else {
+            drop(ok(&restored));
+        }
         check_export(&fresh.endpoints(), &self.files, &fresh.folder().join("exported"));
         fresh
     }
