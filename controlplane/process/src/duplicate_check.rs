@@ -7,10 +7,11 @@ use crate::error::StartError;
 use crate::forming::decide::incarnation_conflict;
 use crate::forming::duplicate::{Claim, GreetingRound};
 use crate::forming::greeting::{hello_from_wire, hello_to_wire};
-use crate::greet::{Unanswered, hello_each};
+use crate::greet::{Unanswered, hello_each, hello_with};
 use crate::limits::{HELLO_INTERVAL_MS, SEEN_ADDRESSES_MAX};
 use crate::process::Process;
 use phoenixmldb_controller::membership::{Member, Membership};
+use phoenixmldb_controller::peers::PlainDialer;
 use phoenixmldb_raft::ABANDONED;
 use phoenixmldb_types::{Code, RaftId, boxed};
 use std::collections::{BTreeMap, BTreeSet};
@@ -112,7 +113,12 @@ impl Process {
             let greeting = hello_to_wire(&self.greeting_state.lock());
             let answers = hello_each(&left, &greeting).await;
             let mut silent = Vec::new();
-            for (address, answer) in left.into_iter().zip(answers) {
+            for (address, mut answer) in left.into_iter().zip(answers) {
+                // Another incarnation has another CA. Only a cluster that admits nodes without a token believes it anyway.
+                let is_distrusted = answer.as_ref().is_err_and(|unanswered| unanswered.error.code == Code::TlsRequired);
+                if is_distrusted && self.saved_map.get().is_some_and(|map| map.security.admits_named_nodes) {
+                    answer = hello_with(&PlainDialer, &address, greeting.clone()).await;
+                }
                 match answer.as_ref().map(hello_from_wire) {
                     Ok(Ok(other)) => {
                         if let Some(life) = other.incarnation.filter(|life| *life != membership.incarnation) {
@@ -122,7 +128,9 @@ impl Process {
                             ));
                         }
                         // The peer may have moved since the last cluster map.
-                        self.addresses.learn(other.member.raft_id.0, &other.member.peer_address);
+                        if !is_distrusted {
+                            self.addresses.learn(other.member.raft_id.0, &other.member.peer_address);
+                        }
                     }
                     Err(Unanswered { error, .. }) if error.code == Code::WrongCluster => {
                         return StartError::WrongCluster(error.message.clone());

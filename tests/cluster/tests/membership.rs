@@ -311,7 +311,7 @@ async fn clusters_with_the_same_id_never_touch_each_other() {
         assert_eq!(&found.content[..], b"<theirs/>", "{number}.xml");
     }
     let refused = metrics::scrape(&other.client, "/metrics").await;
-    assert!(refused.sum("phoenixmldb_rejected_shard_requests_total") > 0.0);
+    assert!(refused.sum("phoenixmldb_rejected_shard_requests_total") < 1.0, "no request gets past the handshake");
 
     // Nor do they merge if one is told that the other is its peer.
     other.stop().unwrap();

@@ -119,7 +119,10 @@ async fn a_new_cluster_has_mutual_tls_and_keeps_it() {
     let (code, error) = refused(&run(&["secure", "--new-authority"]));
     assert!(code == 8 && error.contains("node3") && error.contains("the CA was not changed"), "{code} {error}");
     assert!(ok(&run(&["secure", "peers", "--undo"])).starts_with("Level: peers "));
-    until("it has a new certificate", || async { !ok(&run(&["secure"])).contains("PROBLEM") }).await;
+    until("it has a new certificate", || async {
+        client.get_security().await.is_ok_and(|security| security.nodes.iter().all(|node| node.obstacle.is_empty()))
+    })
+    .await;
     healthy(&client).await;
     load.finish().await;
 }

@@ -15,7 +15,7 @@ use axum::http::{Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_tls::{Acceptor, Presented};
+use phoenixmldb_tls::{Acceptor, Pair, Presented};
 use phoenixmldb_types::{Code, Connection, Identity, RaftId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -53,6 +53,8 @@ pub enum Users {
 pub struct Encryption {
     /// `None`: the port has no certificate, and speaks no TLS.
     pub acceptor: Option<Acceptor>,
+    /// The node's certificate, on the Raft port.
+    pub own: Option<Pair>,
     /// Plain callers are refused, and on the raft port also those without a certificate.
     pub is_required: bool,
     /// A node without a join token may ask for a certificate. It knows no CA yet, so it cannot use TLS.
@@ -110,7 +112,10 @@ impl Encryption {
         let asks = |rules: &Self| rules.acceptor.as_ref().is_some_and(Acceptor::asks_for_certificate);
         // Only a handshake can show a certificate.
         let was_not_asked = by.is_tls && !asks(before) && asks(self);
-        was_not_asked || (before.keeps(users, by) && !self.keeps(users, by))
+        // The caller would cut the connection, with its calls, once it no longer trusts the certificate that it has seen.
+        let is_renewed =
+            by.is_tls && before.own.as_ref().zip(self.own.as_ref()).is_some_and(|(old, new)| !old.same(new));
+        was_not_asked || is_renewed || (before.keeps(users, by) && !self.keeps(users, by))
     }
 
     /// The answer to a request that is not served.

@@ -302,6 +302,7 @@ impl NodeSecurity {
         let is_closed = security.level >= SecurityLevel::Peers;
         self.raft_port.send_replace(Encryption {
             acceptor: own.as_ref().map(|own| Acceptor::with_clock(own, &nodes, clock.clone())).transpose()?,
+            own: own.clone(),
             is_required: is_closed,
             // A controller greets a member without a certificate before it signs one, and this node's map may be outdated.
             admits_named_nodes: security.admits_named_nodes || own.is_none(),

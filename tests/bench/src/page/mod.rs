@@ -97,7 +97,8 @@ fn introduction(results: &Value) -> Result<Vec<String>> {
             format!("**Peers:** {}", text(run, "/peers")?),
         ]),
         paragraph(
-            "All servers and clients share this machine's cores and disk, and communicate locally without TLS. The \
+            "All servers and clients share this machine's cores and disk, and communicate locally. TLS is used only \
+             between PhoenixmlDb nodes, in builds after 0.6.0. The \
              figures therefore include no network latency unless a section adds it, and do not predict the capacity of \
              a cluster on separate machines. Compare figures only within a table or chart, and expect short latencies to \
              vary widely between runs. The bars of the charts are logarithmic.",
