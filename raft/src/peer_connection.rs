@@ -95,8 +95,13 @@ pub async fn encrypt_the_rest(members: &BTreeSet<String>) {
 pub struct Closing(pub watch::Receiver<bool>);
 
 impl Closing {
-    pub async fn begun(mut self) {
-        drop(self.0.wait_for(|is_closing| *is_closing).await);
+    /// Waits until the connection of a request begins to close.
+    pub fn of(extensions: &tonic::Extensions) -> impl Future<Output = ()> + use<> {
+        let closing = extensions.get::<Self>().cloned();
+        async move {
+            let Some(Self(mut is_closing)) = closing else { return std::future::pending().await };
+            drop(is_closing.wait_for(|is_closing| *is_closing).await);
+        }
     }
 }
 

@@ -11,12 +11,13 @@ use phoenixmldb_proto::internal::raft_service_client::RaftServiceClient;
 use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
 use phoenixmldb_proto::internal::{
     CertifyRequest, ChangeMembersRequest, Frame, FrameBatch, GetSnapshotRequest, HeartbeatRequest, NodeDescription,
-    RegisterRequest,
+    RegisterRequest, WatchMapRequest,
 };
 use phoenixmldb_tls::{Authority, Connector, Pair, Signs, Subject, Trust, new_key};
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use phoenixmldb_types::{ClusterId, RaftId};
 use std::path::Path;
+use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
 
 /// A connection that shows this certificate, or none.
@@ -150,7 +151,13 @@ async fn the_raft_port_answers_members_and_each_only_for_itself() {
     }
 
     // The copy of an old key counts until the second change of the authorities.
+    let watch = WatchMapRequest { cluster_id: cluster_id.clone(), ..WatchMapRequest::default() };
+    let mut maps = control.watch_map(watch).await.unwrap().into_inner();
     run(&["secure", "--new-authority"]);
+    let until_closed = async { while maps.message().await.unwrap().is_some() {} };
+    tokio::time::timeout(Duration::from_secs(60), until_closed)
+        .await
+        .expect("an outdated connection gets no more maps");
     let kept_open = connect(&controller, Some(&node2));
     ask(kept_open.clone()).await.unwrap();
     run(&["secure", "--new-authority"]);

@@ -35,6 +35,7 @@ use phoenixmldb_proto::internal::{
     ControlRecoverQuorumResponse, SurveyRequest, SurveyResponse,
 };
 use phoenixmldb_proto::internal::{SplitRequest, SplitResponse};
+use phoenixmldb_raft::peer_connection::Closing;
 use phoenixmldb_state::{Backup, ClusterState, Command, Finding};
 use phoenixmldb_types::trusted_hosts::TRUSTED_HOSTS_MAX;
 use phoenixmldb_types::{Code, Connection, Epoch, MapNode, NodeName, RaftId, SecurityLevel, ShardId};
@@ -481,6 +482,8 @@ impl ControlService for ControlRpc {
     }
 
     async fn watch_map(&self, request: Request<WatchMapRequest>) -> Result<Response<Self::WatchMapStream>, Status> {
+        // A connection from before the nodes had certificates must not go on carrying maps, which have password hashes.
+        let closing = Closing::of(request.extensions());
         let request = request.into_inner();
         let controller = self.controller(&request.cluster_id, &request.incarnation)?;
         let known = request.known_version;
@@ -488,6 +491,6 @@ impl ControlService for ControlRpc {
             (state.identity.is_some() && state.version > known)
                 .then(|| map_bytes(&state).map(|map| WatchMapResponse { map }))
         });
-        Ok(Response::new(Box::pin(maps)))
+        Ok(Response::new(Box::pin(futures::StreamExt::take_until(maps, closing))))
     }
 }

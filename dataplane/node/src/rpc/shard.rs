@@ -186,8 +186,8 @@ impl ShardService for ShardRpc {
         &self,
         request: Request<Streaming<CallFrame>>,
     ) -> Result<Response<Self::MultiplexStream>, Status> {
-        let (_, mut extensions, frames) = request.into_parts();
-        let closing = extensions.remove().map_or_else(|| future::pending().boxed(), |it: Closing| it.begun().boxed());
+        let (_, extensions, frames) = request.into_parts();
+        let closing = Closing::of(&extensions).boxed();
         Ok(Response::new(shard_stream::serve(self.0.clone(), frames.boxed(), closing).boxed()))
     }
 
