@@ -7,10 +7,12 @@ import { MetricsScreen } from "./metrics/screen.js";
 import { ModulesScreen } from "./modules/screen.js";
 import { QueryScreen } from "./query/screen.js";
 import { ReferenceScreen } from "./reference/screen.js";
+import { ADMISSION } from "./shared/advice.js";
 import { ApiError, requestJson, session } from "./shared/api.js";
 import { clusterStatus, toneOf } from "./shared/cluster-status.js";
 import { confirmDiscard, openDialog } from "./shared/dialogs.js";
 import { fill, h, patch } from "./shared/dom.js";
+import { capitalize } from "./shared/format.js";
 import { icon } from "./shared/icons.js";
 import { setCaller } from "./shared/permissions.js";
 import { parseRoute } from "./shared/routes.js";
@@ -161,21 +163,22 @@ async function promptSignIn() {
 }
 
 async function start() {
+  let reason = "This cluster requires a password or an API key.";
   try {
     /** @type {Caller} */
     const caller = await requestJson("GET", "/v1/whoami");
     if (caller.user || !caller.loginRequired) return admit(caller);
   } catch (error) {
-    if (ApiError.from(error).status !== 401) {
-      return fill(main, h("div", "page", errorNotice(error, button("Retry", start))));
-    }
+    const { status, message, help } = ApiError.from(error);
+    if (status !== 401) return fill(main, h("div", "page", errorNotice(error, button("Retry", start))));
+    if (ADMISSION.test(help)) reason = `${capitalize(message)}. ${capitalize(help)}`;
   }
   fill(
     main,
     emptyState(
       "user",
       "Sign in to continue",
-      "This cluster requires a password or an API key.",
+      reason,
       button("Sign in", promptSignIn, { kind: "primary" }),
     ),
   );

@@ -154,7 +154,9 @@ export function events(cluster) {
 export function trustedHosts({ security, securityDetails: details }) {
   if (!details) return h("p", "muted", "Unknown.");
   if (security?.includes("login;")) return h("p", "muted", "None. Every client must sign in.");
-  const until = details.adoptingHosts ? "the first document is stored" : !details.hostsEnforced && "the upgrade is finalized";
+  const until = details.adoptingHosts
+    ? "the first document is stored"
+    : !details.hostsEnforced && "the upgrade is finalized";
   return [
     h("p", "", ["Loopback", "members", ...abbreviate(details.trustedHosts ?? [])].join(", ")),
     until && h("p", "", `Any private host is also served until ${until}.`),

@@ -5,7 +5,17 @@ import { h, patch } from "../shared/dom.js";
 import { time } from "../shared/format.js";
 import { DRAWN_NODES_MAX, DRAWN_SHARDS_MAX, LISTED_ENTRIES_MAX } from "../shared/limits.js";
 import { card, errorNotice, loading, notice } from "../shared/widgets.js";
-import { events, moves, nodeCard, problems, requestRate, SPARKLINE_POINTS, split, tiles, trustedHosts } from "./overview.js";
+import {
+  events,
+  moves,
+  nodeCard,
+  problems,
+  requestRate,
+  SPARKLINE_POINTS,
+  split,
+  tiles,
+  trustedHosts,
+} from "./overview.js";
 import { RunningQueries } from "./running-queries.js";
 import { legend, shardMap } from "./shard-map.js";
 import { NodeTable, ShardTable } from "./tables.js";

@@ -28,7 +28,7 @@ const PHRASES = [
 const COMMAND = /phoenixmldb-(cluster|admin|server) |\bcurl\b|(^|[\s(])--[a-z]/;
 const CLUSTER_COMMAND = /phoenixmldb-cluster (status|shards|ready|members|queries)\b/;
 /** Only an operator can admit a host or a proxy, and not from a console that is shut out. */
-const ADMISSION = /phoenixmldb-cluster allow |--trusted-proxies /;
+export const ADMISSION = /phoenixmldb-cluster allow |--trusted-proxies /;
 
 /** @param {string} text */
 export function reword(text) {
