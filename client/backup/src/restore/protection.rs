@@ -131,7 +131,10 @@ impl Situation<'_> {
             let is_new = |network: &Network| !own_hosts.networks.iter().any(|own| own.covers(network));
             protection.omitted_hosts = saved.filter(is_new).collect();
         }
-        if !target.has_users && source.has_users && !source.access.users.iter().any(can_log_in) {
+        // Whoever gives a password may not have the API key with which an administrator of the backup logs in.
+        let has_password = |user: &User| is_admin(&source.access, user) && user.password.is_some();
+        let wants_login = self.login.is_some() && !source.access.users.values().any(has_password);
+        if !target.has_users && source.has_users && (wants_login || !source.access.users.iter().any(can_log_in)) {
             let Some(login) = self.login else {
                 let why = "the source had users, but the backup has no administrator who could log in";
                 return Err(refusal(why, "add --user NAME and a password, to create that user as an administrator"));
@@ -205,6 +208,7 @@ mod tests {
             ))
         };
         assert_eq!(whole(&with_key(10), &open).decide().unwrap().without_password, ["otto"]);
+        assert!(Situation { login: Some("anna"), ..whole(&with_key(10), &open) }.decide().unwrap().adds_login);
         for source in [with_key(9), cluster(r#"{"requires_login":true}"#)] {
             assert!(why(whole(&source, &open)).contains("no administrator who could log in"));
             assert!(Situation { login: Some("Anna"), ..whole(&source, &open) }.decide().unwrap().adds_login);

@@ -82,7 +82,10 @@ impl Target {
 
     /// Whether the cluster has the container with all documents of the backup.
     pub(super) fn is_complete(&self, manifest: &Manifest) -> bool {
-        let is_counted = !self.is_amid_history(manifest) && self.there == manifest.containers[self.place].documents;
+        let saved = &manifest.containers[self.place];
+        // The name directory is written after the documents, and is not counted.
+        let may_lack_names = self.is_hidden && saved.shard_key_path.is_some();
+        let is_counted = !self.is_amid_history(manifest) && !may_lack_names && self.there == saved.documents;
         self.exists && (self.is_filled || is_counted)
     }
 

@@ -290,7 +290,7 @@ impl AccessService for AccessRpc {
     ) -> Result<Response<ExportAccessResponse>, Status> {
         let map = self.view.known_map()?;
         let visible = exported_access::visible_to(&backups::admitted(&request)?.caller, &map.access);
-        if exported_access::has_hashes(&visible) {
+        if exported_access::has_passwords(&visible) {
             check_encrypted(&request)?;
         }
         Ok(Response::new(ExportAccessResponse {

@@ -29,8 +29,12 @@ pub(super) fn visible_to(caller: &Caller, access: &Access) -> Access {
     visible
 }
 
+pub(super) fn has_passwords(access: &Access) -> bool {
+    access.users.values().any(|user| user.password.is_some())
+}
+
 pub(super) fn has_hashes(access: &Access) -> bool {
-    !access.keys.is_empty() || access.users.values().any(|user| user.password.is_some())
+    !access.keys.is_empty() || has_passwords(access)
 }
 
 /// All settings, each with its default if it differs from that.

@@ -14,6 +14,7 @@ use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
     ContainerOptions, CreateContainerRequest, CreateIndexRequest, DeploymentChange, DropIndexRequest,
     GetContainerRequest, ListIndexesRequest, TransactionDeleteRequest, TransactionPutRequest,
+    TransactionSetMetadataRequest,
 };
 use phoenixmldb_types::{Code, IndexDefinition, MediaType};
 use std::collections::{BTreeMap, BTreeSet};
@@ -218,20 +219,27 @@ impl ContainerPlan {
         if contents.clone().map(|(_, content)| content.len()).sum::<usize>() > INITIAL_DATA_BYTES_MAX {
             return Err(too_large("the folder data/", INITIAL_DATA_BYTES_MAX).help("load these documents with import"));
         }
-        let puts = contents.map(|(InitialDocument { container, name, file, may_replace }, content)| {
+        let puts = contents.flat_map(|(InitialDocument { container, name, file, may_replace }, content)| {
             let media_type = binary_type(name, &content).to_owned();
-            let metadata = if is_code(name) { approver.metadata(container, name, &content) } else { None };
+            let approvals = if is_code(name) { approver.metadata(container, name, &content) } else { None };
             let (container, name) = (container.clone(), name.clone());
+            // Metadata in the put would replace the user's own, and the approvals of other roles.
+            let approve = approvals.map(|set| {
+                let (container, name, set) = (container.clone(), name.clone(), Some(set));
+                Statement::SetMetadata(
+                    TransactionSetMetadataRequest { container, name, set, ..Default::default() },
+                    None,
+                )
+            });
             let request = TransactionPutRequest {
                 container,
                 name,
                 content,
                 media_type,
-                metadata,
                 if_version: (!may_replace).then_some(0),
                 ..Default::default()
             };
-            (file.path.as_str(), Statement::Put(request))
+            [Statement::Put(request)].into_iter().chain(approve).map(|statement| (file.path.as_str(), statement))
         });
         Ok(puts.collect())
     }

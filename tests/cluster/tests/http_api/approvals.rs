@@ -135,7 +135,10 @@ async fn a_deployment_approves_its_stylesheets_and_modules(holder: &User<'_>, wr
     };
     // Files that have not changed are approved too, as after an upgrade.
     deploy(None).await;
+    let metadata = "/v1/containers/skins/metadata/p.xsl";
+    assert_eq!(writer.send(&format!("PUT {metadata}"), "application/json", r#"{"owner": "web"}"#).await.status, 200);
     deploy(Some("plugins")).await;
+    assert!(holder.send(&format!("GET {metadata}"), "", "").await.body.contains(r#""owner""#));
     assert_eq!(shown(holder.api, "themed/themed").await, "secretsecret");
     assert_eq!(deploy(Some("plugins")).await["changes"], json!([]));
     writer.put("containers/skins/documents/p.xsl", &stylesheet(&format!("{SECRET}, 2"))).await;
