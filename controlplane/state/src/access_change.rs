@@ -188,7 +188,7 @@ impl AccessRefusal {
             Self::NoTrustedHosts => "retry shortly; check with: phoenixmldb-cluster status".to_owned(),
             Self::UntrustedHost(host) => format!("on a node, run: phoenixmldb-cluster allow {host}"),
             Self::HostIsCovered { network, .. } => {
-                format!("allow the hosts that should stay, then run: phoenixmldb-cluster allow --undo {network}")
+                format!("run phoenixmldb-cluster allow --undo {network}, and then allow the hosts that should stay")
             }
             Self::NodesNeedTokens => "phoenixmldb-cluster token --for NODE".to_owned(),
         }

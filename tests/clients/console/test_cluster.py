@@ -95,4 +95,4 @@ def test_an_untrusted_host_is_told_how_to_be_admitted(page: Page) -> None:
         own.cli("allow", "--undo", "10.0.0.7")
         own.add_user("anna", "admin", own.password)
         page.reload()
-        expect(page.get_by_role("main")).to_contain_text("or on a node, run: phoenixmldb-cluster allow 10.0.0.7")
+        expect(page.get_by_role("main")).to_contain_text("on a node, run: phoenixmldb-cluster allow 10.0.0.7")

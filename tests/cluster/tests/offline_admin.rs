@@ -94,7 +94,7 @@ async fn a_backup_is_restored_and_checked_without_a_server() {
     std::fs::write(path("cut.tar"), &std::fs::read(path("backup.tar")).unwrap()[..700]).unwrap();
     assert_eq!(refused(&admin("restore", &data, &["--from", &path("cut.tar"), "--shards", "2"])).0, 1);
     assert_eq!(std::fs::read_dir(&data).unwrap().count(), 1, "only the lock file remains");
-    ok(&admin("restore", &data, &["--from", &path("backup.tar"), "--shards", "2"])).clear();
+    ok(&admin("restore", &data, &["--from", &path("backup.tar"), "--shards", "2", "--data-only"])).clear();
 
     let report: Value = serde_json::from_str(&ok(&admin("check", &data, &["--json"]))).unwrap();
     let shards = report["shards"].as_array().unwrap();
@@ -102,7 +102,8 @@ async fn a_backup_is_restored_and_checked_without_a_server() {
     assert!(report["ok"] == true && shards.len() == 2 && versions == 4, "{report}");
     damage_is_reported(&data);
 
-    let (restored, _) = single(target.path()).await;
+    let (restored, client) = single(target.path()).await;
+    assert!(!client.get_security().await.unwrap().adopting_hosts, "the database has documents");
     let at = [restored.client.clone()];
     assert_eq!(ok(&cli(&at, &["query", "sum(collection('orders')/order/total)"])), "10\n");
     let info: Value =

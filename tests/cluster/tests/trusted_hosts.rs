@@ -40,7 +40,10 @@ async fn the_hosts_that_set_a_server_up_are_the_only_ones_that_it_serves() {
 
     let (code, error) = refused(&run(&["allow", "10.0.0.300"]));
     assert!(code == 2 && error.contains("10.0.0.300"), "{code} {error}");
-    assert!(refused(&run(&["allow", "0.0.0.0/0"])).1.contains("--yes"));
+    for vast in ["0.0.0.0/0", "::/0", "10.0.0.7/2"] {
+        assert!(refused(&run(&["allow", vast])).1.contains("--yes"), "{vast}");
+    }
+    assert!(String::from_utf8_lossy(&run(&["allow", "--undo", "10.9.9.9"]).stderr).starts_with("nothing was removed"));
     drop(ok(&run(&["allow", "10.0.1.0/24"])));
     assert_page(&from("10.0.1.5", read()).await, 200, "<o/>");
     assert!(refused(&run(&["allow", "--undo", "10.0.1.5"])).1.contains("would remain trusted as part of 10.0.1.0/24"));

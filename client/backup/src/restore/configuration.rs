@@ -186,7 +186,7 @@ impl Changes {
         if !self.protection.without_password.is_empty() {
             let users = self.protection.without_password.join(", ");
             observer.note(&format!(
-                "the backup has no password or API key for {users}; see: phoenixmldb-cluster user set --help"
+                "the backup has no password or API key for {users}; to set a password: phoenixmldb-cluster user reset NAME"
             ));
         }
         Ok(Some(imported))

@@ -70,7 +70,7 @@ impl Situation<'_> {
             Protection { requires_tls: source.tls_required && !target.tls_required, ..Protection::default() };
         if protection.requires_tls && !(self.is_whole && self.is_encrypted) {
             let next = match self.is_whole {
-                true => "run phoenixmldb-cluster secure tls --ca ca.crt, and repeat this command with --tls-ca ca.crt",
+                true => "run phoenixmldb-cluster secure --ca ca.crt, and repeat this command with --tls-ca ca.crt",
                 false => "run: phoenixmldb-cluster secure clients",
             };
             return Err(refusal("the source required TLS for clients, and this cluster does not", next));
@@ -126,6 +126,17 @@ impl Situation<'_> {
         let mut present = target.access.users.clone();
         // A list that somebody has decided on is not widened.
         let own_hosts = target.access.hosts.clone().unwrap_or_default();
+        // Any private host could have been adopted by the empty cluster.
+        if let Some(saved) = source.access.hosts.as_ref().filter(|_| own_hosts.is_adopting)
+            && let Some(host) = own_hosts.networks.iter().find(|own| !saved.networks.iter().any(|it| it.covers(own)))
+        {
+            let why =
+                format!("{host} has written to this cluster and is trusted here, but the source did not trust it");
+            let next = format!(
+                "run phoenixmldb-cluster allow --undo {host}, or confirm it with: phoenixmldb-cluster allow {host}"
+            );
+            return Err(refusal(why, &next));
+        }
         if target.has_users || self.is_same_cluster || !(own_hosts.is_adopting || own_hosts.networks.is_empty()) {
             let saved = access.hosts.take().unwrap_or_default().networks.into_iter();
             let is_new = |network: &Network| !own_hosts.networks.iter().any(|own| own.covers(network));
@@ -245,7 +256,9 @@ mod tests {
     fn hosts_are_restored_only_where_nobody_has_chosen_them() {
         let hosts = |list: &str| cluster(&format!(r#"{{"hosts":{{{list}}}}}"#));
         let source = hosts(r#""networks":["10.0.0.1","10.1.0.1"]"#);
-        let (empty, adopting) = (hosts(""), hosts(r#""networks":["10.0.0.9"],"is_adopting":true"#));
+        let (empty, adopting) = (hosts(""), hosts(r#""networks":["10.0.0.1"],"is_adopting":true"#));
+        let with_stranger = hosts(r#""networks":["10.0.0.9"],"is_adopting":true"#);
+        assert!(why(whole(&source, &with_stranger)).starts_with("10.0.0.9 has written to this cluster"));
         let chosen = hosts(r#""networks":["10.0.0.0/24"]"#);
         for (target, is_same_cluster, omitted) in
             [(&empty, false, 0), (&adopting, false, 0), (&chosen, false, 1), (&empty, true, 2)]

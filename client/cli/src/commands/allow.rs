@@ -29,6 +29,11 @@ pub(crate) struct Allow {
     undo: bool,
 }
 
+/// Whether a network is larger than any private IPv4 network, which is usually a mistyped prefix.
+fn is_vast(network: &Network) -> bool {
+    network.to_string().split_once('/').is_some_and(|(_, bits)| bits.parse().is_ok_and(|bits: u8| bits < 8))
+}
+
 async fn list(out: &Out, client: &Client) -> Result<Exit, CliError> {
     let view = client.get_security().await?;
     if out.json() {
@@ -71,17 +76,23 @@ impl Command for Allow {
         if self.networks.is_empty() {
             return list(&out, &client).await;
         }
-        if let Some(all) = self.networks.iter().find(|network| network.is_everything() && !self.undo) {
+        if let Some(all) = self.networks.iter().find(|network| is_vast(network) && !self.undo) {
             global.confirm(
                 "network",
                 &all.to_string(),
-                "lets anyone who can reach a node connect without credentials",
+                "lets a large part of the Internet connect without credentials",
             )?;
         }
         let networks = Vec::from_iter(self.networks.iter().map(ToString::to_string));
+        let mut removed = if self.undo { client.get_security().await?.trusted_hosts } else { Vec::new() };
+        removed.retain(|entry| entry.parse().is_ok_and(|entry| self.networks.iter().any(|given| given.covers(&entry))));
         let missing = client.allow_hosts(&networks, self.undo).await?;
-        if self.undo {
-            out.note(&format!("no longer on the list of trusted hosts: {}", networks.join(", ")));
+        if self.undo && removed.is_empty() {
+            out.note(
+                "nothing was removed, because the list has no such entry; loopback and members are always trusted",
+            );
+        } else if self.undo {
+            out.note(&format!("no longer on the list of trusted hosts: {}", removed.join(", ")));
         } else {
             out.note(&format!("now trusted: {}", networks.join(", ")));
             note_obstacles(&out, &client).await;

@@ -318,7 +318,12 @@ impl Gate {
         let on_containers = match needed {
             Need::Nobody | Need::Login => Permissions::NONE,
             Need::Cluster(needed) => {
-                caller.check(needed).map_err(|error| denied(&error))?;
+                caller.check(needed).map_err(|error| match caller.user {
+                    Some(_) => denied(&error),
+                    None => {
+                        denied(&error).help("log in as a user with that permission: phoenixmldb-cluster login NAME")
+                    }
+                })?;
                 Permissions::NONE
             }
             // Other callers may run queries that name no container.

@@ -59,6 +59,7 @@ impl Gate {
         let note_plain_client = || self.note(connection.filter(|_| rules::reveals_plain_client(path, needed)));
         if let Some(key) = &self.rules.private_key {
             check_private_key(key, login)?;
+            self.hosts.prepare(effect(path, needed), Standing::Trusted).await?;
             extensions.insert(Call::unrestricted());
             return Ok(Passage { gate: self.clone(), admitted: None, secured: None });
         }

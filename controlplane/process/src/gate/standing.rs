@@ -77,7 +77,7 @@ pub(super) fn refusal(access: &Access, by: &Connection) -> PublicError {
         return PublicError::new(Code::PermissionDenied, message).help(help);
     }
     PublicError::new(Code::Unauthenticated, format!("authentication is required, because {message}"))
-        .help(format!("log in with phoenixmldb-cluster login; or, as an administrator, {help}"))
+        .help(format!("log in with phoenixmldb-cluster login NAME; or, as an administrator, {help}"))
 }
 
 #[cfg(test)]

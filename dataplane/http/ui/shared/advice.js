@@ -21,7 +21,7 @@ const PHRASES = [
   [/create one with phoenixmldb-cluster index create/, "create one on the Documents screen:"],
   [/use put --binary, or \?binary=true in HTTP/, "upload it as a file"],
   [/container info names the schemas/, "the container's Settings name its schemas"],
-  [/^log in with phoenixmldb-cluster login; or /, "sign in, or "],
+  [/^log in with phoenixmldb-cluster login NAME; or, /, "sign in, or, "],
   [/^GET \/v1\/\w+ lists the/, "the Modules screen lists the"],
 ];
 

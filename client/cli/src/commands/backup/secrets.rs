@@ -15,7 +15,7 @@ const FLAG: &str = "--passphrase-file";
 
 #[derive(clap::Args)]
 pub(crate) struct SecretFlags {
-    /// The backup has the users with their password hashes, roles and API keys, encrypted with a passphrase; admins only
+    /// Use a passphrase for the users, password hashes, roles and API keys in the backup; admins only
     #[arg(long)]
     with_secrets: bool,
     /// File containing the passphrase, or - for standard input [default: prompt]
