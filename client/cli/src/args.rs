@@ -135,7 +135,7 @@ pub const COMMANDS: &[Row] = &[
     row::<role::Role>("role", &["SetRole", "RemoveRole", "ListRoles"]),
     row::<key::Key>("key", &["CreateKey", "CreateCertificate", "RemoveKey", "ListKeys"]),
     row::<secure::Secure>("secure", &["GetSecurity", "GetNodeMetrics", "SetSecurityLevel", "RequireLogin", "WhoAmI"]),
-    row::<allow::Allow>("allow", &["AllowHosts", "GetSecurity", "GetCluster", "WhoAmI"]),
+    row::<allow::Allow>("allow", &["AllowHosts", "GetSecurity"]),
     row::<token::Token>("token", &["CreateJoinToken"]),
     row::<audit::Audit>("audit", &[]),
     row::<context::Context>("context", &[]),

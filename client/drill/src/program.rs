@@ -64,6 +64,6 @@ mod tests {
         assert_eq!(program.run(&["-c", "echo $PHOENIXMLDB_ENDPOINTS"]).await.unwrap(), "a:1,b:2\n");
         let refuses = "echo '  why:  it does not want to' >&2; exit 3";
         let error = program.run(&["-c", refuses]).await.unwrap_err().to_string();
-        assert!(error.ends_with("exit 3: it does not want to"), "{error}");
+        assert!(error.ends_with("exit 3': it does not want to"), "{error}");
     }
 }

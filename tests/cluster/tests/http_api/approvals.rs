@@ -136,7 +136,7 @@ async fn a_deployment_approves_its_stylesheets_and_modules(holder: &User<'_>, wr
     // Files that have not changed are approved too, as after an upgrade.
     deploy(None).await;
     let metadata = "/v1/containers/skins/metadata/p.xsl";
-    assert_eq!(writer.send(&format!("PUT {metadata}"), "application/json", r#"{"owner": "web"}"#).await.status, 200);
+    assert_eq!(holder.send(&format!("PUT {metadata}"), "application/json", r#"{"owner": "web"}"#).await.status, 200);
     deploy(Some("plugins")).await;
     assert!(holder.send(&format!("GET {metadata}"), "", "").await.body.contains(r#""owner""#));
     assert_eq!(shown(holder.api, "themed/themed").await, "secretsecret");

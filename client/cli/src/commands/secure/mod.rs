@@ -34,7 +34,6 @@ Examples:
   phoenixmldb-cluster secure
   phoenixmldb-cluster secure peers
   phoenixmldb-cluster secure login
-  phoenixmldb-cluster secure --ca ca.crt
   phoenixmldb-cluster secure --all --user admin --secret-file password.txt --ca ca.crt --yes")]
 pub(crate) struct Secure {
     /// What to require. peers: a join token from every new node. clients: TLS from clients too. login: credentials from
