@@ -90,9 +90,11 @@ impl Hosts {
         }
     }
 
-    /// During an upgrade, records the host of an anonymous call that has been admitted and needs a permission.
+    /// During an upgrade, records the host of an anonymous call that has been admitted. A public address may be a scanner,
+    /// and counts only if the call needs a permission.
     pub(super) fn note_served(&self, (path, needed): (&str, Need), by: &Connection) {
-        let needs_trust = !matches!(needed, Need::Nobody | Need::Login) && !is_open_to_private_hosts(path, by);
+        let needs_trust =
+            (by.is_near() || !matches!(needed, Need::Nobody | Need::Login)) && !is_open_to_private_hosts(path, by);
         if by.is_local() || !needs_trust || !self.map.borrow().as_deref().is_some_and(is_upgrading) {
             return;
         }
