@@ -37,12 +37,11 @@ impl<'a> ColumnCondition<'a> {
         for range in &condition.values {
             match (range, condition.compared_as) {
                 (ValueRange::Numbers(from, to), kind) if !kind.is_searched() => numbers.push(*from..=*to),
-                (ValueRange::Texts(Some(from), Some(to)), ComparedAs::Token | ComparedAs::Id | ComparedAs::Untyped)
-                    if from == to =>
-                {
-                    listed.push(from.as_str())
-                }
-                (ValueRange::Texts(..), ComparedAs::Untyped) => ranges.push(range),
+                (
+                    ValueRange::Texts(Some(from), Some(to)),
+                    ComparedAs::Token | ComparedAs::Id | ComparedAs::Untyped | ComparedAs::LowerCase,
+                ) if from == to => listed.push(from.as_str()),
+                (ValueRange::Texts(..), ComparedAs::Untyped | ComparedAs::LowerCase) => ranges.push(range),
                 _ => return None,
             }
         }
@@ -90,6 +89,14 @@ impl<'a> ColumnCondition<'a> {
             || self.ranges.iter().any(may_be_within)
     }
 
+    fn accepts_text(&self, text: &str) -> bool {
+        let is_within = |range: &&ValueRange| {
+            let ValueRange::Texts(from, to) = range else { return true };
+            from.as_deref().is_none_or(|from| from <= text) && to.as_deref().is_none_or(|to| text <= to)
+        };
+        self.listed.binary_search(&text).is_ok() || self.ranges.iter().any(is_within)
+    }
+
     /// Comparing a value that is not a number is an error, which the query has to raise.
     #[inline]
     fn accepts_number(&self, number: f64) -> bool {
@@ -133,6 +140,7 @@ impl<'a> ColumnCondition<'a> {
                     ComparedAs::Token | ComparedAs::Id => {
                         tokens(text).any(|token| self.listed.binary_search(&token).is_ok())
                     }
+                    ComparedAs::LowerCase => self.accepts_text(&text.to_lowercase()),
                     _ => self.accepts_number(number_of(text, compared_as).unwrap_or(f64::NAN)),
                 };
             }

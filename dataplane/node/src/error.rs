@@ -8,6 +8,7 @@
 
 use phoenixmldb_coordinator::CoordinatorError;
 use phoenixmldb_proto::{ErrorClass, PublicError, violations};
+use phoenixmldb_protocol::error::Duplicate;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_protocol::uris::ACCESS_DENIED;
 use phoenixmldb_raft::StateFault;
@@ -102,8 +103,10 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         | CoordinatorError::ShardKeyComposite { container, document, path } => {
             public.with("container", container).with("document", document).with("path", path)
         }
-        CoordinatorError::UniqueViolation { container, document, index, other } => {
+        CoordinatorError::UniqueViolation(duplicate) => {
+            let Duplicate { container, document, index, path, value, other } = &**duplicate;
             let public = public.with("container", container).with("document", document).with("index", index);
+            let public = value.iter().fold(public.with("path", path), |public, value| public.with("value", value));
             other.iter().fold(public, |public, other| public.with("other_document", other))
         }
         CoordinatorError::VersionConflict { actual, .. } => public.with("actual_version", actual),

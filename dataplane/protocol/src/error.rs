@@ -44,15 +44,8 @@ pub enum CoordinatorError {
         violations: Vec<Violation>,
         is_truncated: bool,
     },
-    #[error("{container}/{document} has the same value as {} in the unique index {index}",
-        other.as_ref().map_or_else(|| "another document".to_owned(), |other| format!("{container}/{other}")))]
-    UniqueViolation {
-        container: String,
-        document: String,
-        index: String,
-        /// `None` if the caller may not read it.
-        other: Option<String>,
-    },
+    #[error("{0}")]
+    UniqueViolation(Box<Duplicate>),
     /// A global or unique index cannot hold the values of a document.
     #[error("{container}/{document} {fault}")]
     UnfitForIndex { container: String, document: String, fault: String },
@@ -321,6 +314,23 @@ impl From<Shortage> for CoordinatorError {
     }
 }
 
+/// A value that a write would give to a second document.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{container}/{document} has the same value as {} in the unique index {index}: {path}{}",
+    other.as_ref().map_or_else(|| "another document".to_owned(), |other| format!("{container}/{other}")),
+    value.as_ref().map_or_else(|| " is a duplicate".to_owned(), |value| format!(" is {value}")))]
+pub struct Duplicate {
+    pub container: String,
+    pub document: String,
+    pub index: String,
+    /// Where the document has the value.
+    pub path: String,
+    /// `None` if the caller may not read documents.
+    pub value: Option<String>,
+    /// The document that has the value already. `None` if the caller may not read documents.
+    pub other: Option<String>,
+}
+
 fn violations_text(violations: &[Violation], is_truncated: bool) -> String {
     let Some(first) = violations.first() else { return String::new() };
     let places = match violations.len() {
@@ -435,7 +445,7 @@ impl CoordinatorError {
             Self::BinaryDocument { .. } | Self::DistortedTime { .. } => Code::InvalidArgument,
             Self::BulkUpdate { .. } | Self::InvalidSchema { .. } => Code::InvalidArgument,
             Self::SchemaViolation { .. } | Self::UnfitForIndex { .. } => Code::SchemaViolation,
-            Self::UniqueViolation { .. } => Code::UniqueViolation,
+            Self::UniqueViolation(_) => Code::UniqueViolation,
             Self::ShardKeyMissing { .. } => Code::ShardKeyMissing,
             Self::ShardKeyAmbiguous { .. } | Self::ShardKeyComposite { .. } => Code::ShardKeyAmbiguous,
             Self::Unconfirmed { .. } => Code::Refused,
@@ -546,7 +556,7 @@ impl CoordinatorError {
             Self::SchemaViolation { .. } => {
                 "correct the document, or the update that produces it; container info names the schemas"
             }
-            Self::UniqueViolation { .. } => "nothing was stored; use another value, or change the other document first",
+            Self::UniqueViolation(_) => "nothing was stored; use another value, or change the other document first",
             Self::UnfitForIndex { container, .. } => {
                 return format!("correct the document, or declare the index differently: index ls {container}");
             }

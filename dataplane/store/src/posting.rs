@@ -27,6 +27,7 @@ use phoenixmldb_types::{DocumentName, IndexKey, Timestamp};
 use phoenixmldb_xdm::ValueRange;
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Label of this block. Blocks of content are numbered from 0.
@@ -440,6 +441,15 @@ pub struct Claim {
     /// The number of the directory.
     pub directory: u64,
     pub value: ClaimedValue,
+    /// What a violation reports. Only an exclusive value has it.
+    pub source: Option<Arc<ClaimSource>>,
+}
+
+/// Where a document has a claimed value, and the beginning of that value. A compound index has a list in parentheses for each.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct ClaimSource {
+    pub path: String,
+    pub value: String,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -458,6 +468,8 @@ pub struct ValueKey {
     pub bucket: Group,
     /// A cryptographic hash of the whole value.
     pub digest: [u8; 32],
+    /// No other document may have the value. A unique index also has values that only serve lookups.
+    pub is_exclusive: bool,
 }
 
 #[cfg(test)]

@@ -6,7 +6,9 @@
 //!  date as dateTime          only values of this type
 //!  note as text in en        words, for full-text searches
 //!  (customer, date as date)  a compound index: the dates, separately for each customer
+//!  lower-case(email)         texts, whatever their letter case
 //!  email unique              with a value directory; `global` is the same without the constraint
+//!  //@id unique              constrains the name at every depth, and not only where it is nearest to the root
 //! ```
 //!
 //! [`IndexPath`] has the forms of paths.
@@ -37,6 +39,8 @@ pub struct IndexDefinition {
     /// The paths of a compound index before its last one, each as an index of its own.
     leading: Vec<Self>,
     scope: IndexScope,
+    /// Only in a unique index; see [`Self::constrains_every_depth`].
+    has_every_depth: bool,
 }
 
 /// What the values of an index are compared as.
@@ -47,6 +51,8 @@ pub enum IndexType {
     Any,
     /// Texts.
     String,
+    /// Texts, as `fn:lower-case` returns them.
+    LowerCase,
     /// Numbers.
     Number,
     /// Values of `xs:date`.
@@ -141,12 +147,20 @@ impl IndexDefinition {
             return refuse("it is longer than 1024 bytes");
         }
         let (values, scope) = IndexScope::split_off(text);
-        let definition = Self { scope, ..Self::read_local(values, spelling)? };
+        let definition = Self::read_local(values, spelling)?.with_scope(scope);
         let has_whole_values = !definition.is_of_metadata() && !matches!(definition.value_type, IndexType::Text { .. });
         if scope != IndexScope::Local && !has_whole_values {
             return refuse("an index on metadata or text cannot be global or unique");
         }
         Ok(definition)
+    }
+
+    fn with_scope(mut self, scope: IndexScope) -> Self {
+        if scope != IndexScope::Unique {
+            self.has_every_depth = false;
+            self.leading.iter_mut().for_each(|part| part.has_every_depth = false);
+        }
+        Self { scope, ..self }
     }
 
     fn read_local(text: &str, spelling: Spelling<'_>) -> Result<Self, NameError> {
@@ -227,6 +241,13 @@ impl IndexDefinition {
         if name.is_some_and(|name| !is_name(name)) {
             return refuse(INVALID_NAME);
         }
+        let lowered = list.trim().strip_prefix("lower-case(").and_then(|rest| rest.strip_suffix(')'));
+        let (list, value_type) = match (lowered, value_type) {
+            (None, _) => (list, value_type),
+            (Some(list), IndexType::Any | IndexType::String) => (list, IndexType::LowerCase),
+            (Some(_), _) => return refuse("lower-case() compares strings, so it cannot have another type"),
+        };
+        let has_every_depth = list.split(',').any(|path| path.trim_start().starts_with("//"));
         let mut paths = Vec::new();
         for path in list.split(',') {
             let path = match spelling {
@@ -245,7 +266,7 @@ impl IndexDefinition {
             return refuse("it mixes metadata and document paths; create two indexes");
         }
         let name = name.map_or_else(|| paths[0].to_string(), str::to_owned);
-        Ok(Self { name, paths, value_type, leading: Vec::new(), scope: IndexScope::Local })
+        Ok(Self { name, paths, value_type, leading: Vec::new(), scope: IndexScope::Local, has_every_depth })
     }
 
     /// What the index is called in its container.
@@ -270,7 +291,7 @@ impl IndexDefinition {
     #[must_use]
     pub fn without_leading(&self) -> Self {
         let (name, paths) = (self.name.clone(), self.paths.clone());
-        Self { name, paths, value_type: self.value_type, leading: Vec::new(), scope: IndexScope::Local }
+        Self { name, paths, leading: Vec::new(), scope: IndexScope::Local, has_every_depth: false, ..*self }
     }
 
     /// Where its entries are.
@@ -282,14 +303,28 @@ impl IndexDefinition {
     /// The same index without a value directory.
     #[must_use]
     pub fn local(&self) -> Self {
-        Self { scope: IndexScope::Local, ..self.clone() }
+        self.clone().with_scope(IndexScope::Local)
+    }
+
+    /// Whether its paths begin with `//`. Otherwise, a unique index constrains a path only where a document has it nearest to
+    /// the root, so that `id` does not also constrain `author/id`.
+    #[must_use]
+    pub const fn constrains_every_depth(&self) -> bool {
+        self.has_every_depth
+    }
+
+    /// Whether it needs [`Feature::ExactConstraints`](crate::Feature::ExactConstraints).
+    #[must_use]
+    pub fn has_comparison_options(&self) -> bool {
+        self.leading.iter().chain([self]).any(|part| part.has_every_depth || part.value_type == IndexType::LowerCase)
     }
 
     /// The paths whose values make up an entry of its value directory, each as an index of its own. Untyped values are strings.
     #[must_use]
     pub fn directory_parts(&self) -> Vec<Self> {
         let value_type = if self.value_type == IndexType::Any { IndexType::String } else { self.value_type };
-        self.leading.iter().cloned().chain([Self { value_type, ..self.without_leading() }]).collect()
+        let last = Self { value_type, has_every_depth: self.has_every_depth, ..self.without_leading() };
+        self.leading.iter().cloned().chain([last]).collect()
     }
 
     /// Where the values are. There is at least one path. A compound index returns its last one.
@@ -371,6 +406,7 @@ impl From<Index> for IndexDefinition {
             value_type: IndexType::Any,
             leading: Vec::new(),
             scope: IndexScope::Local,
+            has_every_depth: false,
         }
     }
 }
@@ -387,7 +423,7 @@ impl fmt::Display for IndexDefinition {
         f.write_str("(")?;
         for part in &self.leading {
             match part.value_type {
-                IndexType::String => write!(f, "{}, ", part.name)?,
+                IndexType::String => write!(f, "{}, ", part.path_list())?,
                 _ => write!(f, "{part}, ")?,
             }
         }
@@ -397,9 +433,19 @@ impl fmt::Display for IndexDefinition {
 }
 
 impl IndexDefinition {
+    fn path_list(&self) -> String {
+        let spelled = |path: &IndexPath| match path {
+            IndexPath::Nodes { is_rooted: false, .. } if self.has_every_depth => format!("//{path}"),
+            IndexPath::Nodes { .. } | IndexPath::Metadata(_) => path.to_string(),
+        };
+        Vec::from_iter(self.paths.iter().map(spelled)).join(", ")
+    }
+
     fn write_values(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let paths: Vec<String> = self.paths.iter().map(ToString::to_string).collect();
-        f.write_str(&paths.join(", "))?;
+        if self.value_type == IndexType::LowerCase {
+            return write!(f, "lower-case({})", self.path_list());
+        }
+        f.write_str(&self.path_list())?;
         if let IndexType::Text { stems_of, without_stop_words } = self.value_type {
             f.write_str(" as text")?;
             stems_of.iter().try_for_each(|code| write!(f, " in {code}"))?;
@@ -520,6 +566,10 @@ mod tests {
             ("id: /order/@id as number global", IndexScope::Global),
             ("(tenant, email) unique", IndexScope::Unique),
             ("unique unique", IndexScope::Unique),
+            ("//@id unique", IndexScope::Unique),
+            ("(//size, //color) unique", IndexScope::Unique),
+            ("emails: lower-case(/map/email) unique", IndexScope::Unique),
+            ("(lower-case(tenant), lower-case(email)) unique", IndexScope::Unique),
             ("unique", IndexScope::Local),
             ("name: unique", IndexScope::Local),
             ("code, global", IndexScope::Local),
@@ -547,6 +597,8 @@ mod tests {
             ("metadata(billing:status) as string", "metadata(billing:status)", "metadata(billing:status) as string"),
             ("Q{one as two}a", "Q{one as two}a", "Q{one as two}a"),
             ("note as text", "note", "note as text"),
+            ("lower-case(//email, @to) as string", "email", "lower-case(email, @to)"),
+            ("e:lower-case(@xml:lang)", "e", "e: lower-case(@Q{http://www.w3.org/XML/1998/namespace}lang)"),
             ("(customer,placed)", "customer+placed", "(customer, placed)"),
             (" recent : ( o/@c as string, d as date ) ", "recent", "recent: (o/@c, d as date)"),
             ("(a as integer, b as boolean, c as string)", "a+b+c", "(a as number, b as boolean, c as string)"),
@@ -571,6 +623,8 @@ mod tests {
             ("o: total[1]", "expected an element name"),
             (&many.join(","), "16 paths"),
             ("total as money", "must be string, number"),
+            ("lower-case(total) as number", "compares strings"),
+            ("lower-case()", "expected an element name"),
             ("(a)", "two to four paths"),
             ("(a, b, c, d, e)", "two to four paths"),
             ("(a, b) as date", "ends with a parenthesis"),

@@ -130,13 +130,6 @@ impl IndexFormat {
         self.is_extended || self.generation > 0
     }
 
-    /// Whether the value directory has the joined text of a JSON array or object as a value. Writes keep claiming that text until
-    /// the rebuild has entered the items, or they would not find the documents that have the same array.
-    #[must_use]
-    pub const fn claims_joined_text(self) -> bool {
-        self.generation < Feature::TypedJson.generation()
-    }
-
     /// The format of a value directory after it has been built for an index of the other format.
     #[must_use]
     pub fn after_build_for(self, index: Self) -> Self {

@@ -109,6 +109,8 @@ bugs! {
     LookupFirstEntry = "lookup-first-entry",
     /// Two documents of one commit can take the same unique value.
     UniqueIgnoresOwnCommit = "unique-ignores-own-commit",
+    /// A document whose shard key changes takes the entry of a unique value from another document that has the same value.
+    UniqueMoveTakesEntry = "unique-move-takes-entry",
     /// The build of a value directory begins before all shards reject the puts of nodes that do not know it.
     DirectoryWithoutFence = "directory-without-fence",
     /// A shard lists a value directory for a node that has not heard that its index is dropped.
@@ -235,6 +237,8 @@ bugs! {
     ChildOnlyInLog = "child-only-in-log",
     /// A leader keeps its groups for as long as its heartbeats are answered.
     LeadByHeartbeats = "lead-by-heartbeats",
+    /// Only synced writes of the log are timed, so a disk that hangs in another one goes unnoticed.
+    TimeOnlySyncs = "time-only-syncs",
     /// A node behind a broken link takes its groups back.
     FailBackBehindBrokenLink = "fail-back-behind-broken-link",
 }

@@ -155,6 +155,9 @@ impl Coordinator {
         if matches!(change, IndexChange::Create { definition, .. } if definition.is_compound()) {
             self.require(Feature::CompoundIndexes)?;
         }
+        if matches!(change, IndexChange::Create { definition, .. } if definition.has_comparison_options()) {
+            self.require(Feature::ExactConstraints)?;
+        }
         let is_global =
             matches!(change, IndexChange::Create { definition, .. } if definition.scope() != IndexScope::Local);
         if is_global {

@@ -68,9 +68,7 @@ impl Coordinator {
                     let winner = winner.map_or(Timestamp::ZERO, |winner| winner.0);
                     Refusal::GivenUp { winner, version: Timestamp(version), at: None }
                 }
-                Err(
-                    violation @ (CoordinatorError::UniqueViolation { .. } | CoordinatorError::UnfitForIndex { .. }),
-                ) => {
+                Err(violation @ (CoordinatorError::UniqueViolation(_) | CoordinatorError::UnfitForIndex { .. })) => {
                     // An earlier attempt may have stored the document before another one took its value. If not, none must do so later.
                     let given_up = Refusal::GivenUp { winner: Timestamp::ZERO, version: Timestamp::ZERO, at: None };
                     let answer = self.store_answer(write, place, Outcome::Refused(given_up), deadline).await?;
@@ -206,22 +204,16 @@ impl Coordinator {
             writes.insert(key.clone(), Write { container: container.name.clone(), change: Change::Put(encoded) });
             keys.push(key);
         }
-        let writes = &Arc::new(writes);
+        let (keys, writes) = (&keys, &Arc::new(writes));
         let violations = &Mutex::new(Violations::new());
         let accepted = || Vec::from_iter(keys.iter().filter(|key| !violations.lock().contains_key(key)).cloned());
         let place = AnswerPlace { hash, container: container.id };
         let attempt = |start_ts| async move {
             violations.lock().clear();
-            // A rejected write keeps the old values of its document, which can reject further writes.
-            let values = loop {
-                let remaining = accepted();
-                let remaining = remaining.iter().map(|key| (key, &writes[key])).collect();
-                let mut values = Box::pin(self.value_changes(remaining, start_ts, deadline)).await?;
-                if values.violations.is_empty() {
-                    break values.entries;
-                }
-                violations.lock().append(&mut values.violations);
-            };
+            let in_order = keys.iter().map(|key| (key, &writes[key])).collect();
+            let changes = Box::pin(self.value_changes(in_order, start_ts, deadline)).await?;
+            *violations.lock() = changes.violations;
+            let values = changes.entries;
             let (entries, _) = self.placements_in_order(container, accepted(), start_ts, deadline).await?;
             let mut writes = writes.clone();
             if entries.is_empty() {

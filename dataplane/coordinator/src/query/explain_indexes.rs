@@ -165,6 +165,7 @@ pub(super) fn definition(condition: &Condition) -> String {
     };
     match condition.compared_as {
         ComparedAs::Untyped => path,
+        ComparedAs::LowerCase => format!("lower-case({path})"),
         ComparedAs::Date => format!("{path} as date"),
         ComparedAs::DateTime => format!("{path} as dateTime"),
         ComparedAs::Boolean => format!("{path} as boolean"),

@@ -10,7 +10,7 @@ use crate::documents::request::DocumentRef;
 use crate::limits::FAN_OUT_MAX;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_access::{Permission, Permissions};
-use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::error::{CoordinatorError, Duplicate};
 use phoenixmldb_protocol::indexing::values::ValueCollector;
 use phoenixmldb_protocol::limits::INDEXED_VALUES_MAX;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
@@ -18,6 +18,7 @@ use phoenixmldb_shard::Change;
 use phoenixmldb_store::posting::{Claim, ClaimedValue};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DirectoryState, DocumentName, MapContainer, Timestamp, boxed};
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 
@@ -33,7 +34,7 @@ pub(super) struct Claimed<'a> {
 }
 
 impl<'a> Claimed<'a> {
-    fn new(
+    pub(super) fn new(
         container: &'a MapContainer,
         document: &DocumentName,
         placed_by: Option<u64>,
@@ -49,7 +50,8 @@ impl<'a> Claimed<'a> {
             let index = directory.definition.name();
             let fault = match claim.value {
                 ClaimedValue::Known(value) => {
-                    let wanted = Wanted { container, directory, value, document: document.clone(), document_hash };
+                    let (source, document) = (claim.source.clone(), document.clone());
+                    let wanted = Wanted { container, directory, value, source, document, document_hash };
                     claimed.values.insert(wanted.name(), wanted);
                     continue;
                 }
@@ -77,15 +79,18 @@ pub(super) enum Found {
 /// What a commit means for the value directories.
 #[derive(Default)]
 pub(crate) struct ValueChanges {
+    /// The changes of the writes that are not rejected.
     pub(crate) entries: Vec<EntryChange>,
-    /// The writes that an index rejects. `entries` is incomplete unless there are none.
+    /// The writes that an index rejects, also because another rejected write does not release a value.
     pub(crate) violations: BTreeMap<DocumentKey, CoordinatorError>,
+    /// The first of those that would be rejected even if all others were stored.
+    cause: Option<DocumentKey>,
 }
 
 impl ValueChanges {
     /// Error: the first violation.
     pub(crate) fn unless_violated(mut self) -> Result<Vec<EntryChange>> {
-        self.violations.pop_first().map_or(Ok(self.entries), |(_, violation)| Err(violation))
+        self.cause.and_then(|key| self.violations.remove(&key)).map_or(Ok(self.entries), Err)
     }
 }
 
@@ -95,6 +100,27 @@ struct Transition<'a> {
     container: &'a MapContainer,
     old: Claimed<'a>,
     new: Claimed<'a>,
+}
+
+impl<'a> Transition<'a> {
+    /// The values whose entries it puts: those that the document gains, and all of them if its shard key changes.
+    fn written_values(&self) -> impl Iterator<Item = (&DocumentName, &Wanted<'a>)> {
+        self.new.values.iter().filter(|(name, wanted)| {
+            self.old.values.get(*name).is_none_or(|had| had.document_hash != wanted.document_hash)
+        })
+    }
+
+    fn entry_key(&self, name: &DocumentName) -> DocumentKey {
+        DocumentKey { container: self.container.id.value_directories(), name: name.clone() }
+    }
+
+    fn unfit(&self) -> Option<CoordinatorError> {
+        self.new.faults.first().map(|(_, fault)| CoordinatorError::UnfitForIndex {
+            container: self.container.name.to_string(),
+            document: self.key.name.to_string(),
+            fault: fault.clone(),
+        })
+    }
 }
 
 impl Coordinator {
@@ -152,12 +178,16 @@ impl Coordinator {
             // The index has been dropped, and the next map no longer enforces it.
             return CoordinatorError::SchemaChanged;
         }
-        CoordinatorError::UniqueViolation {
+        let index = wanted.directory.definition.name();
+        let may_read = self.may_see_names(wanted.container);
+        CoordinatorError::UniqueViolation(Box::new(Duplicate {
             container: wanted.container.name.to_string(),
             document: wanted.document.to_string(),
-            index: wanted.directory.definition.name().to_owned(),
-            other: self.may_see_names(wanted.container).then(|| other.to_string()),
-        }
+            index: index.to_owned(),
+            path: wanted.source.as_ref().map_or(index, |source| &source.path).to_owned(),
+            value: wanted.source.as_ref().filter(|_| may_read).map(|source| source.value.clone()),
+            other: may_read.then(|| other.to_string()),
+        }))
     }
 
     /// Takes the place of a document's name in a conflict, because the name of an entry means nothing to a user.
@@ -210,59 +240,93 @@ impl Coordinator {
             return Ok(ValueChanges::default());
         }
         let transitions: Vec<_> = futures::stream::iter(reads).buffered(FAN_OUT_MAX).try_collect().await?;
-        let mut entries = BTreeMap::new();
-        let mut violations = BTreeMap::new();
-        for released in self.released_entries(&transitions, start_ts, deadline).await? {
-            entries.insert(released.key.clone(), released);
-        }
-        let mut holders = self.holders(&transitions, start_ts, deadline).await?;
-        for Transition { key, container, old, new } in &transitions {
-            let is_new = |wanted: &&Wanted<'_>| {
-                old.values.get(&wanted.name()).is_none_or(|had| had.document_hash != wanted.document_hash)
-            };
-            let added = Vec::from_iter(new.values.values().filter(is_new).map(|wanted| (wanted, wanted.put())));
-            let unfit = new.faults.first().map(|(_, fault)| CoordinatorError::UnfitForIndex {
-                container: container.name.to_string(),
-                document: key.name.to_string(),
-                fault: fault.clone(),
-            });
-            let duplicate = added.iter().find_map(|(wanted, entry)| {
-                let other = holders.get(&entry.key).filter(|holder| **holder != key.name)?;
-                Some(self.unique_violation(wanted, other))
-            });
-            if let Some(violation) = unfit.or(duplicate) {
-                violations.insert(key.clone(), violation);
-                continue;
-            }
-            for (wanted, entry) in added {
-                if wanted.directory.is_unique() && !planted::on(Bug::UniqueIgnoresOwnCommit) {
-                    holders.insert(entry.key.clone(), key.name.clone());
-                }
-                entries.insert(entry.key.clone(), entry);
-            }
-        }
-        Ok(ValueChanges { entries: entries.into_values().collect(), violations })
+        let released = self.released_entries(&transitions, start_ts, deadline).await?;
+        let holders = self.holders(&transitions, start_ts, deadline).await?;
+        Ok(self.resolve_claims(&transitions, released, &holders))
     }
 
-    /// Deletes the entries of the values that documents lose.
+    /// Decides which writes are rejected, and what the others change. `holders` is the result of [`Self::holders`].
+    fn resolve_claims(
+        &self,
+        transitions: &[Transition<'_>],
+        released: Vec<(usize, EntryChange)>,
+        holders: &BTreeMap<DocumentKey, DocumentName>,
+    ) -> ValueChanges {
+        let written = BTreeMap::from_iter(transitions.iter().map(|one| (&one.key, one)));
+        let keeps = |entry: &DocumentKey, holder: &DocumentName| {
+            let key = DocumentKey { container: entry.container.base(), name: holder.clone() };
+            written.get(&key).is_none_or(|write| write.new.values.contains_key(&entry.name))
+        };
+        // The exclusive entries that writes take, each with the position of the write.
+        let mut taken: BTreeMap<DocumentKey, usize> = BTreeMap::new();
+        let mut puts: Vec<(usize, EntryChange)> = Vec::new();
+        let mut violations = BTreeMap::new();
+        let mut rejected = Vec::new();
+        for (position, write) in transitions.iter().enumerate() {
+            let mut violation = write.unfit();
+            let mut added = Vec::new();
+            for (name, wanted) in write.written_values() {
+                let entry = write.entry_key(name);
+                let kept = holders.get(&entry).filter(|holder| keeps(&entry, holder));
+                let holder = kept.or_else(|| taken.get(&entry).map(|other| &transitions[*other].key.name));
+                match holder.filter(|holder| **holder != write.key.name) {
+                    None => added.push(wanted),
+                    // Also if the document had the value before: it may be moving to a shard that a build has already read.
+                    Some(other) => violation = violation.or_else(|| Some(self.unique_violation(wanted, other))),
+                }
+            }
+            if let Some(violation) = violation {
+                violations.insert(write.key.clone(), violation);
+                rejected.push(position);
+                continue;
+            }
+            for wanted in added {
+                let entry = wanted.put();
+                if wanted.value.is_exclusive && !planted::on(Bug::UniqueIgnoresOwnCommit) {
+                    taken.insert(entry.key.clone(), position);
+                }
+                puts.push((position, entry));
+            }
+        }
+        let cause = violations.keys().next().cloned();
+        // A rejected write keeps the old values of its document, which rejects the writes that have taken them.
+        while let Some(position) = rejected.pop() {
+            let keeper = &transitions[position];
+            for name in keeper.old.values.keys() {
+                let entry = keeper.entry_key(name);
+                let is_holder = holders.get(&entry) == Some(&keeper.key.name);
+                let Some(&taker) = taken.get(&entry).filter(|_| is_holder) else { continue };
+                let write = &transitions[taker];
+                if let Entry::Vacant(unjudged) = violations.entry(write.key.clone()) {
+                    unjudged.insert(self.unique_violation(&write.new.values[name], &keeper.key.name));
+                    rejected.push(taker);
+                }
+            }
+        }
+        let accepted = |(position, _): &(usize, EntryChange)| !violations.contains_key(&transitions[*position].key);
+        let mut entries = BTreeMap::new();
+        // A put replaces the deletion of the same entry.
+        for (_, entry) in released.into_iter().chain(puts).filter(accepted) {
+            entries.insert(entry.key.clone(), entry);
+        }
+        ValueChanges { entries: entries.into_values().collect(), violations, cause }
+    }
+
+    /// Deletes the entries of the values that documents lose. Each deletion has the position of its write.
     async fn released_entries(
         &self,
         transitions: &[Transition<'_>],
         at: Timestamp,
         deadline: Instant,
-    ) -> Result<Vec<EntryChange>> {
+    ) -> Result<Vec<(usize, EntryChange)>> {
         let mut releases = Vec::new();
-        for Transition { container, old, new, .. } in transitions {
+        for (position, Transition { container, old, new, .. }) in transitions.iter().enumerate() {
             for (name, had) in old.values.iter().filter(|(name, _)| !new.values.contains_key(*name)) {
                 releases.push(async move {
-                    // Until a build in the current format has succeeded, documents can share a value, and its entry may be that
-                    // of another.
-                    let is_checked =
-                        had.directory.is_current() && matches!(had.directory.state, DirectoryState::Complete(_));
-                    let may_be_shared = had.directory.is_unique() && !is_checked;
                     let is_foreign =
-                        may_be_shared && matches!(self.find_entry(had, at, deadline).await?, Found::Held(_));
-                    Ok::<_, CoordinatorError>((!is_foreign).then(|| EntryChange::deletion(container, name.clone())))
+                        may_be_shared(had) && matches!(self.find_entry(had, at, deadline).await?, Found::Held(_));
+                    let deletion = (!is_foreign).then(|| (position, EntryChange::deletion(container, name.clone())));
+                    Ok::<_, CoordinatorError>(deletion)
                 });
             }
         }
@@ -270,7 +334,7 @@ impl Coordinator {
         Ok(released.into_iter().flatten().collect())
     }
 
-    /// For the unique values that documents gain: the documents that have them already, and keep them in this commit.
+    /// For the exclusive entries that the writes would put: the other documents that have them at the timestamp.
     async fn holders(
         &self,
         transitions: &[Transition<'_>],
@@ -279,23 +343,30 @@ impl Coordinator {
     ) -> Result<BTreeMap<DocumentKey, DocumentName>> {
         let written = &BTreeMap::from_iter(transitions.iter().map(|one| (one.key.clone(), one)));
         let mut reads = Vec::new();
-        for Transition { container, old, new, .. } in transitions {
-            for (name, wanted) in &new.values {
-                if !wanted.directory.is_unique() || old.values.contains_key(name) {
+        for write in transitions {
+            for (name, wanted) in write.written_values().filter(|(_, wanted)| wanted.value.is_exclusive) {
+                let is_own = !may_be_shared(wanted) || planted::on(Bug::UniqueMoveTakesEntry);
+                if is_own && write.old.values.contains_key(name) {
                     continue;
                 }
                 reads.push(async move {
                     let Found::Held(holder) = self.find_entry(wanted, at, deadline).await? else { return Ok(None) };
-                    let holder = match written.get(&DocumentKey { container: container.id, name: holder.clone() }) {
-                        Some(other) => other.new.values.contains_key(name).then_some(holder),
+                    let key = DocumentKey { container: write.container.id, name: holder.clone() };
+                    let holder = match written.get(&key) {
+                        Some(other) => other.old.values.contains_key(name).then_some(holder),
                         None => self.verified_holder(wanted, holder, at, deadline).await?,
                     };
-                    let entry = DocumentKey { container: container.id.value_directories(), name: name.clone() };
-                    Ok::<_, CoordinatorError>(holder.map(|holder| (entry, holder)))
+                    Ok::<_, CoordinatorError>(holder.map(|holder| (write.entry_key(name), holder)))
                 });
             }
         }
         let found: Vec<_> = futures::stream::iter(reads).buffer_unordered(FAN_OUT_MAX).try_collect().await?;
         Ok(found.into_iter().flatten().collect())
     }
+}
+
+/// Until a build in the current format has succeeded, documents can share an exclusive value, and its entry may be that of another.
+fn may_be_shared(wanted: &Wanted<'_>) -> bool {
+    let is_checked = wanted.directory.is_current() && matches!(wanted.directory.state, DirectoryState::Complete(_));
+    wanted.value.is_exclusive && !is_checked
 }

@@ -1,8 +1,8 @@
 //! An entry of a value directory.
 //!
 //! ```text
-//!  global index   DIRECTORY/BUCKET/hash of the document's name
-//!  unique index   DIRECTORY/BUCKET/hash of the whole value     two claims write the same entry, and so conflict
+//!  shared value      DIRECTORY/BUCKET/hash of the document's name
+//!  exclusive value   DIRECTORY/BUCKET/hash of the whole value     two claims write the same entry, and so conflict
 //! ```
 //!
 //! A purge cannot find the entries of a document's earlier values, so an entry shows neither the value nor the name. That of a
@@ -12,12 +12,13 @@ use crate::change::DocumentKey;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use phoenixmldb_shard::Change;
-use phoenixmldb_store::posting::{Group, ValueKey};
+use phoenixmldb_store::posting::{ClaimSource, Group, ValueKey};
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::value_directory::placing_part;
 use phoenixmldb_types::{DocumentName, MapContainer, Metadata, Timestamp, ValueDirectory};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::digest::{SHA256, digest};
+use std::sync::Arc;
 
 const HOLDER: &str = "holder";
 
@@ -40,7 +41,7 @@ fn short_hash(bytes: &[u8]) -> [u8; 16] {
 }
 
 pub(super) fn name_of(directory: &ValueDirectory, value: &ValueKey, document: &DocumentName) -> DocumentName {
-    let last = short_hash(if directory.is_unique() { &value.digest } else { document.as_str().as_bytes() });
+    let last = short_hash(if value.is_exclusive { &value.digest } else { document.as_str().as_bytes() });
     DocumentName::nearest(&format!("{}{:032x}", bucket_prefix(directory, value.bucket), u128::from_be_bytes(last)))
 }
 
@@ -86,6 +87,7 @@ pub(super) struct Wanted<'a> {
     pub(super) container: &'a MapContainer,
     pub(super) directory: &'a ValueDirectory,
     pub(super) value: ValueKey,
+    pub(super) source: Option<Arc<ClaimSource>>,
     pub(super) document: DocumentName,
     pub(super) document_hash: u64,
 }
@@ -98,7 +100,7 @@ impl Wanted<'_> {
     pub(super) fn put(&self) -> EntryChange {
         let entry =
             EncodedDocument::directory_entry(Placement { hash: self.document_hash, created_ts: Timestamp::ZERO });
-        let metadata = self.directory.is_unique().then(|| seal(&self.value, &self.document)).flatten();
+        let metadata = self.value.is_exclusive.then(|| seal(&self.value, &self.document)).flatten();
         let change = Change::Put(EncodedDocument { metadata, ..entry });
         EntryChange { change, ..EntryChange::deletion(self.container, self.name()) }
     }
@@ -110,7 +112,7 @@ mod tests {
 
     #[test]
     fn only_the_value_reveals_the_holder() {
-        let value = |byte| ValueKey { bucket: Group::default(), digest: [byte; 32] };
+        let value = |byte| ValueKey { bucket: Group::default(), digest: [byte; 32], is_exclusive: true };
         let holder = DocumentName::parse(&"ü".repeat(phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX / 2)).unwrap();
         let entry = EncodedDocument::directory_entry(Placement { hash: 1, created_ts: Timestamp::ZERO });
         let entry = EncodedDocument { metadata: seal(&value(1), &holder), ..entry };

@@ -48,10 +48,8 @@ impl Coordinator {
         if self.router().map()?.shards.awaits_repair() {
             return Ok(None);
         }
-        let count = LOOKUP_ENTRIES_MAX.min(u32::try_from(shards).unwrap_or(u32::MAX));
         let prefixes = Vec::from_iter(buckets.into_iter().map(|bucket| bucket_prefix(directory, bucket)));
-        let reads =
-            Vec::from_iter(prefixes.iter().map(|prefix| self.list_bucket(container, prefix, count, read, deadline)));
+        let reads = Vec::from_iter(prefixes.iter().map(|prefix| self.list_bucket(container, prefix, read, deadline)));
         let pages: Vec<_> = match futures::stream::iter(reads).buffer_unordered(FAN_OUT_MAX).try_collect().await {
             Ok(pages) => pages,
             Err(error) if self.lacks_coverage() => return Err(error),
@@ -75,7 +73,6 @@ impl Coordinator {
         &self,
         container: &MapContainer,
         prefix: &str,
-        count: u32,
         read: Read,
         deadline: Instant,
     ) -> Result<(ShardId, ShardPage), CoordinatorError> {
@@ -84,7 +81,7 @@ impl Coordinator {
             prefix,
             delimiter: "",
             after: None,
-            count,
+            count: LOOKUP_ENTRIES_MAX,
             read,
             schema_revision: Some(container.rules.schema_revision).filter(|_| !planted::on(Bug::LookupPastDrop)),
         };

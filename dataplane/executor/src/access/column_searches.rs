@@ -111,6 +111,7 @@ impl TextSource for SegmentSearches<'_> {
         let (name, parents) = path.names.split_first()?;
         let nodes = Condition {
             json: Default::default(),
+            equal_numbers: None,
             name: name.clone(),
             any_namespace: false,
             is_attribute: path.is_attribute,

@@ -64,7 +64,7 @@ impl ValueSource {
     /// `None` if cached values cannot check the condition.
     pub(crate) fn of(condition: &Condition) -> Option<Self> {
         let fits = |range: &ValueRange| match condition.compared_as {
-            ComparedAs::Untyped => true,
+            ComparedAs::Untyped | ComparedAs::LowerCase => true,
             ComparedAs::Word
             | ComparedAs::Stem(_)
             | ComparedAs::Token
@@ -125,6 +125,7 @@ impl ValueSource {
             ComparedAs::Stem(language) => Some(Form { stems_of: Some(language), ..Form::default() }),
             ComparedAs::TextNodeWord(stems_of) => Some(Form { stems_of, ..Form::default() }),
             ComparedAs::Untyped
+            | ComparedAs::LowerCase
             | ComparedAs::Date
             | ComparedAs::DateTime
             | ComparedAs::Boolean
@@ -148,6 +149,9 @@ impl ValueSource {
                         break;
                     }
                 }
+            }
+            (Some(value), None) if self.compared_as == ComparedAs::LowerCase => {
+                keys.insert(text_key(&value.to_lowercase()));
             }
             (Some(value), None) => {
                 keys.extend((self.compared_as == ComparedAs::Untyped).then(|| text_key(value)));

@@ -18,9 +18,9 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 fn index_type(condition: &Condition) -> (&'static str, &'static str) {
     let is_text = |range: &ValueRange| matches!(range, ValueRange::Texts(..));
     match condition.compared_as {
-        ComparedAs::Untyped if condition.values.iter().all(is_text) => (" as string", ""),
+        ComparedAs::Untyped | ComparedAs::LowerCase if condition.values.iter().all(is_text) => (" as string", ""),
         ComparedAs::Untyped if condition.values.iter().any(is_text) => ("", ""),
-        ComparedAs::Untyped => (" as number", ""),
+        ComparedAs::Untyped | ComparedAs::LowerCase => (" as number", ""),
         ComparedAs::Date => (" as date", ""),
         ComparedAs::DateTime => (" as dateTime", ""),
         ComparedAs::Boolean => (" as boolean", ""),
@@ -39,6 +39,7 @@ pub(super) fn definition_for(condition: &Condition) -> Option<IndexDefinition> {
         let parent = condition.parents.first().map(|parent| spelled(parent) + "/").unwrap_or_default();
         format!("{parent}{}{}", if condition.is_attribute { "@" } else { "" }, spelled(&condition.name))
     };
+    let path = if condition.compared_as == ComparedAs::LowerCase { format!("lower-case({path})") } else { path };
     let (value_type, language) = index_type(condition);
     IndexDefinition::parse(&format!("auto: {path}{value_type}{language}")).ok()
 }
@@ -55,7 +56,7 @@ impl Shape {
         }
         let Condition { is_attribute, is_rooted, is_metadata, is_text_node, any_namespace, .. } = condition;
         (container.0, is_attribute, is_rooted, is_metadata, is_text_node, any_namespace).hash(&mut hasher);
-        index_type(condition).hash(&mut hasher);
+        (index_type(condition), condition.compared_as == ComparedAs::LowerCase).hash(&mut hasher);
         Self(hasher.finish())
     }
 }
@@ -71,6 +72,7 @@ fn example_of(condition: &Condition) -> Option<Condition> {
         name: condition.name.clone(),
         parents: condition.parents.clone(),
         values: values.to_vec(),
+        equal_numbers: None,
         ..*condition
     })
 }

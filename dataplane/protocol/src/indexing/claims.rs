@@ -1,17 +1,25 @@
 //! The values that a document has in value directories.
 //!
 //! A directory has only the values that its definition names: not the text children or the other namespaces that a local index
-//! adds. A missing value and a JSON null claim nothing, and a JSON array claims its items.
+//! adds. A missing value, a JSON null and a nilled element claim nothing, and a JSON array claims its items.
+//!
+//! A query's conditions are about whole documents, so every combination of values has a claim by which a lookup finds the
+//! document. In a unique index, only those are *exclusive* that [belong together](super::pairing) and are nearest to the root.
 
-use crate::limits::INDEXED_VALUES_MAX;
-use phoenixmldb_store::posting::{Claim, ClaimedValue, Group, Posting, ValueKey};
-use phoenixmldb_types::{DeclaredIndex, IndexKey, IndexType, ValueDirectory};
-use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
-use sha2::{Digest, Sha256};
-use std::collections::BTreeSet;
+use crate::indexing::identity::{ANY_INDEX, Identity, Unfit, combinations, key_of};
+use crate::indexing::migrations::outdated_identity;
+use crate::indexing::pairing::{Place, Places, pair};
+use crate::limits::{INDEXED_VALUES_MAX, PAIRED_NODES_MAX, SHOWN_VALUE_CHARS_MAX};
+use phoenixmldb_store::posting::{Claim, ClaimSource, ClaimedValue};
+use phoenixmldb_types::limits::INDEX_PATHS_MAX;
+use phoenixmldb_types::{DeclaredIndex, IndexDefinition, IndexPath, IndexScope, IndexType, ValueDirectory};
+use phoenixmldb_xdm::atomic::json_number;
+use phoenixmldb_xdm::json_values::JsonValue;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-/// A group does not depend on the index of its postings.
-pub(super) const ANY_INDEX: IndexKey = IndexKey(0);
+/// The depth of the attributes and child elements of the root element.
+const BELOW_ROOT: usize = 2;
 
 /// An ordinary index for each path of a directory. They are never stored.
 pub(super) fn part_indexes(directory: &ValueDirectory) -> impl Iterator<Item = DeclaredIndex> + use<> {
@@ -20,127 +28,238 @@ pub(super) fn part_indexes(directory: &ValueDirectory) -> impl Iterator<Item = D
     directory.definition.directory_parts().into_iter().map(index)
 }
 
-/// One spelling for all equal numbers. Unlike a double, it keeps every digit.
-fn canonical_number(text: &str, double: f64) -> String {
-    let digits = text.trim().trim_start_matches(['+', '-']);
-    if !digits.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
-        return (double + 0.0).to_string();
-    }
-    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-    let sign = if double < 0.0 { "-" } else { "" };
-    let whole = Some(whole.trim_start_matches('0')).filter(|whole| !whole.is_empty()).unwrap_or("0");
-    match fraction.trim_end_matches('0') {
-        "" => format!("{sign}{whole}"),
-        fraction => format!("{sign}{whole}.{fraction}"),
+/// Whether a document can have few exclusive combinations, but too many others. It then has a *wildcard* in the default bucket
+/// in place of those, and the combinations of the nodes below its root element.
+pub(super) fn may_have_wildcards(definition: &IndexDefinition) -> bool {
+    let parts = || definition.leading().iter().chain([definition]);
+    let branches = parts().filter_map(|part| match part.paths() {
+        [IndexPath::Nodes { is_rooted: true, parents, node }] => Some(&parents.get(1).unwrap_or(&node.name).local),
+        _ => None,
+    });
+    // Paths that part at the root element pair every value with every other.
+    definition.scope() == IndexScope::Unique
+        && definition.is_compound()
+        && BTreeSet::from_iter(branches).len() < parts().count()
+}
+
+/// How a node matches one part of a definition.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Match {
+    /// A bit for each of its paths that the node is at. Without any, the value only serves lookups.
+    pub(super) paths: u16,
+    /// 1 for the root element. The items of a JSON array have the depth of the array.
+    pub(super) depth: usize,
+}
+
+impl Match {
+    fn paths(self) -> impl Iterator<Item = usize> {
+        (0..INDEX_PATHS_MAX).filter(move |path| (self.paths >> path) & 1 == 1)
     }
 }
 
-/// The values of one document at one path.
+/// The value of an element or attribute.
+#[derive(Clone, Copy, Default)]
+pub(super) struct NodeValue<'a> {
+    pub(super) text: &'a str,
+    pub(super) json: Option<JsonValue>,
+    /// The digest of a JSON object, or of an element that consists of elements.
+    pub(super) structure: Option<[u8; 32]>,
+    pub(super) is_nilled: bool,
+}
+
 #[derive(Default)]
+struct Occurrences {
+    /// The value as a violation shows it. Empty unless the index is unique.
+    shown: String,
+    nodes: Vec<(Match, Place)>,
+}
+
+/// The values of one document at one part of a definition.
 pub(super) struct PartValues {
-    values: BTreeSet<(Posting, [u8; 32])>,
+    value_type: IndexType,
+    is_unique: bool,
+    is_compound: bool,
+    is_outdated: bool,
+    constrains_every_depth: bool,
+    values: BTreeMap<Identity, Occurrences>,
+    node_count: usize,
     fault: Option<ClaimedValue>,
 }
 
 impl PartValues {
-    pub(super) fn add(&mut self, value_type: IndexType, text: &str) {
-        let compared_as = match value_type {
-            IndexType::Number => ComparedAs::Untyped,
-            IndexType::Date => ComparedAs::Date,
-            IndexType::DateTime => ComparedAs::DateTime,
-            IndexType::Boolean => ComparedAs::Boolean,
-            IndexType::Any | IndexType::String | IndexType::Text { .. } => {
-                return self.insert(Posting::text(ANY_INDEX, text), text);
+    pub(super) fn new(directory: &ValueDirectory, part: &IndexDefinition) -> Self {
+        Self {
+            value_type: part.value_type(),
+            is_unique: directory.is_unique(),
+            is_compound: directory.definition.is_compound(),
+            is_outdated: !directory.is_current(),
+            constrains_every_depth: part.constrains_every_depth(),
+            values: BTreeMap::new(),
+            node_count: 0,
+            fault: None,
+        }
+    }
+
+    /// Returns the values of the document, and is then ready for the next one.
+    pub(super) fn take(&mut self) -> Self {
+        let empty = Self { values: BTreeMap::new(), node_count: 0, fault: None, ..*self };
+        std::mem::replace(self, empty)
+    }
+
+    /// Whether it needs the digests of XML elements.
+    pub(super) fn compares_structures(&self) -> bool {
+        self.is_unique && !self.is_outdated && self.value_type == IndexType::String
+    }
+
+    /// `is_item`: the node matches only as an item of an array.
+    pub(super) fn add(&mut self, node: NodeValue<'_>, at: Match, is_item: bool, locate: &mut dyn FnMut() -> Place) {
+        let NodeValue { text, json, .. } = node;
+        let for_lookups = Match { paths: 0, ..at };
+        let if_fit = |identity: Result<Option<Identity>, Unfit>| identity.or(Ok(None));
+        match (json, node.structure) {
+            (Some(JsonValue::Null), _) => {}
+            _ if self.is_outdated && is_item => {}
+            (Some(JsonValue::Array | JsonValue::Object), _) if self.is_outdated => {
+                self.insert(if_fit(outdated_identity(self.value_type, text)), text, at, locate);
             }
+            _ if self.is_outdated => self.insert(outdated_identity(self.value_type, text), text, at, locate),
+            (Some(JsonValue::Array), _) => {}
+            (Some(JsonValue::Object), digest) => {
+                let digest = digest.filter(|_| self.value_type == IndexType::String).ok_or(Unfit);
+                self.insert(digest.map(|digest| Some(Identity::of_structure(digest))), text, at, locate);
+            }
+            _ if node.is_nilled && text.is_empty() => {}
+            _ if node.is_nilled && text.trim_ascii().is_empty() => {
+                self.insert(if_fit(Identity::of(self.value_type, text)), text, for_lookups, locate);
+            }
+            (_, Some(digest)) if self.compares_structures() => {
+                self.insert(Ok(Some(Identity::of_structure(digest))), text, at, locate);
+                self.insert(Identity::of(self.value_type, text), text, for_lookups, locate);
+            }
+            (Some(JsonValue::Number), _) if json_number::is_respelled(text) => {
+                self.insert(Identity::of(self.value_type, &json_number::canonical(&text.into())), text, at, locate);
+            }
+            _ => self.insert(Identity::of(self.value_type, text), text, at, locate),
+        }
+    }
+
+    fn insert(
+        &mut self,
+        identity: Result<Option<Identity>, Unfit>,
+        text: &str,
+        at: Match,
+        locate: &mut dyn FnMut() -> Place,
+    ) {
+        let identity = match identity {
+            Ok(Some(identity)) if self.fault.is_none() => identity,
+            Ok(_) => return,
+            Err(Unfit) => return self.fail(ClaimedValue::Unfit),
         };
-        match number_of(text, compared_as) {
-            None => self.fault = Some(ClaimedValue::Unfit),
-            Some(number) if number.is_nan() => {}
-            Some(number) => {
-                let is_number = value_type == IndexType::Number;
-                let exact = if is_number { canonical_number(text, number) } else { number.to_string() };
-                self.insert(Posting::number(ANY_INDEX, number), &exact);
-            }
+        let Occurrences { shown, nodes } = self.values.entry(identity).or_default();
+        if self.is_unique && nodes.is_empty() {
+            let end = text.char_indices().nth(SHOWN_VALUE_CHARS_MAX).map_or(text.len(), |(end, _)| end);
+            *shown = format!("{:?}{}", &text[..end], if end < text.len() { "…" } else { "" });
+        }
+        // Only pairing needs every node.
+        if self.is_unique && (self.is_compound || nodes.iter().all(|(known, _)| *known != at)) {
+            nodes.push((at, locate()));
+            self.node_count += 1;
+        }
+        if self.values.len() > INDEXED_VALUES_MAX || self.node_count > PAIRED_NODES_MAX {
+            self.fail(ClaimedValue::TooMany);
         }
     }
 
-    /// Adds a JSON object, which only an index without a type can hold.
-    pub(super) fn add_object(&mut self, value_type: IndexType, digest: [u8; 32]) {
-        if matches!(value_type, IndexType::Any | IndexType::String) {
-            let [a, b, c, d, ..] = digest;
-            self.insert_digest(Posting::number(ANY_INDEX, u32::from_le_bytes([a, b, c, d]).into()), digest);
-        } else {
-            self.fault = Some(ClaimedValue::Unfit);
+    pub(super) fn fail(&mut self, fault: ClaimedValue) {
+        self.values.clear();
+        self.fault = Some(fault);
+    }
+
+    /// The values that have constrained nodes, each with the places of those.
+    fn constrained(&self) -> Vec<Constrained<'_>> {
+        let mut least_depths = [usize::MAX; INDEX_PATHS_MAX];
+        for (at, _) in self.values.values().flat_map(|value| &value.nodes) {
+            at.paths().for_each(|path| least_depths[path] = least_depths[path].min(at.depth));
         }
+        let is_anywhere = self.constrains_every_depth || self.is_outdated;
+        let is_constrained = |at: Match| at.paths().any(|path| is_anywhere || least_depths[path] == at.depth);
+        let values = self.values.iter().map(|(identity, Occurrences { shown, nodes })| {
+            let places = nodes.iter().filter(|(at, _)| is_constrained(*at)).map(|(_, place)| *place).collect();
+            Constrained { identity, shown, places }
+        });
+        values.filter(|value| !value.places.is_empty()).collect()
     }
 
-    pub(super) fn add_if_fit(&mut self, value_type: IndexType, text: &str) {
-        let mut added = Self::default();
-        added.add(value_type, text);
-        self.values.append(&mut added.values);
-    }
-
-    fn insert(&mut self, posting: Posting, exact: &str) {
-        self.insert_digest(posting, Sha256::digest(exact).into());
-    }
-
-    fn insert_digest(&mut self, posting: Posting, digest: [u8; 32]) {
-        self.values.insert((posting, digest));
-        if self.values.len() > INDEXED_VALUES_MAX {
-            self.overflow();
-        }
-    }
-
-    pub(super) fn overflow(&mut self) {
-        *self = Self { values: BTreeSet::new(), fault: Some(ClaimedValue::TooMany) };
+    fn identities(&self, is_wanted: impl Fn(&Occurrences) -> bool) -> Vec<&Identity> {
+        self.values.iter().filter(|(_, value)| is_wanted(value)).map(|(identity, _)| identity).collect()
     }
 }
 
-/// A claim for every combination of one value from each path, or one for the reason why the document does not fit.
-pub(super) fn claims(directory: u64, parts: &[PartValues]) -> Vec<Claim> {
-    let count = parts.iter().fold(1, |count: usize, part| count.saturating_mul(part.values.len()));
+struct Constrained<'a> {
+    identity: &'a Identity,
+    shown: &'a str,
+    /// At least one.
+    places: Vec<Place>,
+}
+
+/// The claims of a document in a directory, or one for the reason why the document does not fit.
+pub(super) fn claims(directory: &ValueDirectory, parts: &[PartValues], places: &Places) -> Vec<Claim> {
     let fault = parts.iter().find_map(|part| part.fault.clone());
-    if let Some(value) = fault.or((count > INDEXED_VALUES_MAX).then_some(ClaimedValue::TooMany)) {
-        return vec![Claim { directory, value }];
+    let found = if fault.is_some() { None } else { known_claims(directory, parts, places) };
+    let failed = |value| vec![Claim { directory: directory.number, value, source: None }];
+    found.unwrap_or_else(|| failed(fault.unwrap_or(ClaimedValue::TooMany)))
+}
+
+/// `None`: there are too many.
+fn known_claims(directory: &ValueDirectory, parts: &[PartValues], places: &Places) -> Option<Vec<Claim>> {
+    let claim = |key, source| Claim { directory: directory.number, value: ClaimedValue::Known(key), source };
+    let constrained = Vec::from_iter(parts.iter().map(PartValues::constrained));
+    let mut claims = Vec::new();
+    let mut buckets = BTreeSet::new();
+    for values in exclusive(directory, &constrained, places)? {
+        let key = key_of(values.iter().map(|value| value.identity), true);
+        let path = listed(values.iter().map(|value| places.path(value.places[0])).collect());
+        let value = listed(values.iter().map(|value| value.shown.to_owned()).collect());
+        buckets.insert(key.bucket);
+        claims.push(claim(key, Some(Arc::new(ClaimSource { path, value }))));
     }
-    let mut keys = Vec::from_iter((count > 0).then_some(ValueKey { bucket: Group::default(), digest: [0; 32] }));
-    for part in parts {
-        let with = |key: &ValueKey, (posting, digest): &(Posting, [u8; 32])| ValueKey {
-            bucket: key.bucket.with(posting),
-            digest: Sha256::new().chain_update(key.digest).chain_update(digest).finalize().into(),
-        };
-        keys = keys.iter().flat_map(|key| part.values.iter().map(move |value| with(key, value))).collect();
+    let all = Vec::from_iter(parts.iter().map(|part| part.identities(|_| true)));
+    if all.iter().all(|values| values.len() == 1) && !claims.is_empty() {
+        return Some(claims);
     }
-    keys.into_iter().map(|key| Claim { directory, value: ClaimedValue::Known(key) }).collect()
+    let looked_up = combinations(&all, INDEXED_VALUES_MAX).or_else(|| {
+        let is_below_root = |value: &Occurrences| value.nodes.iter().any(|(at, _)| at.depth == BELOW_ROOT);
+        let below_root = Vec::from_iter(parts.iter().map(|part| part.identities(is_below_root)));
+        let mut with_wildcard = combinations(&below_root, INDEXED_VALUES_MAX)?;
+        with_wildcard.push(Vec::new());
+        (directory.is_current() && may_have_wildcards(&directory.definition)).then_some(with_wildcard)
+    })?;
+    let keys = looked_up.into_iter().map(|values| key_of(values, false));
+    claims.extend(keys.filter(|key| buckets.insert(key.bucket)).map(|key| claim(key, None)));
+    Some(claims)
+}
+
+/// The combinations that no other document may have. `None`: there are too many.
+fn exclusive<'a, 'v>(
+    directory: &ValueDirectory,
+    parts: &'a [Vec<Constrained<'v>>],
+    places: &Places,
+) -> Option<Vec<Vec<&'a Constrained<'v>>>> {
+    if parts.len() == 1 || !directory.is_current() {
+        return combinations(&Vec::from_iter(parts.iter().map(Vec::from_iter)), INDEXED_VALUES_MAX);
+    }
+    let nodes = parts.iter().enumerate().flat_map(|(path, values)| {
+        let numbered = values.iter().enumerate();
+        numbered.flat_map(move |(number, value)| value.places.iter().map(move |place| (path, number, *place)))
+    });
+    let paired = pair(places, parts.len(), nodes).filter(|paired| paired.len() <= INDEXED_VALUES_MAX)?;
+    paired.iter().map(|numbers| parts.iter().zip(numbers).map(|(values, at)| values.get((*at)?)).collect()).collect()
+}
+
+fn listed(mut items: Vec<String>) -> String {
+    if items.len() == 1 { items.remove(0) } else { format!("({})", items.join(", ")) }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn claim(value_type: IndexType, text: &str) -> Vec<Claim> {
-        let mut part = PartValues::default();
-        part.add(value_type, text);
-        claims(1, &[part])
-    }
-
-    #[test]
-    fn equal_values_have_equal_claims_however_they_are_spelled() {
-        let long = |end: &str| "x".repeat(5_000) + end;
-        for (value_type, one, other, is_equal) in [
-            (IndexType::Number, "1", " +01.00 ", true),
-            (IndexType::Number, "100", "1e2", true),
-            (IndexType::Number, "0.5", ".50", true),
-            (IndexType::Number, "-0", "0", true),
-            (IndexType::Number, "-1", "1", false),
-            (IndexType::Number, "9007199254740993", "9007199254740992", false),
-            (IndexType::String, "1", "1.0", false),
-            (IndexType::String, &long("a"), &long("b"), false),
-            (IndexType::Boolean, "true", "1", true),
-            (IndexType::DateTime, "2026-01-01T01:00:00+01:00", "2026-01-01T00:00:00Z", true),
-        ] {
-            assert_eq!(claim(value_type, one) == claim(value_type, other), is_equal, "{one} and {other}");
-        }
-        assert_eq!(claim(IndexType::Number, "ten")[0].value, ClaimedValue::Unfit);
-    }
-}
+#[path = "claims_test.rs"]
+mod tests;

@@ -12,25 +12,16 @@ use phoenixmldb_xquery::distribute::value_order::ValueOrder;
 use std::collections::BTreeSet;
 use std::slice::from_ref;
 
-/// Equality with a number also accepts the double on either side of it.
-const EQUAL_DOUBLES_MAX: usize = 3;
-
 /// The entries of the values that a condition accepts. `None` unless the index answers it, and it is a test for equality.
 pub(super) fn equal_values(index: &DeclaredIndex, condition: &Condition) -> Option<BTreeSet<Posting>> {
     let (_, ranges) = indexed_conditions(from_ref(index), from_ref(condition)).pop()?;
-    let mut values = BTreeSet::new();
+    let numbers = condition.equal_numbers.iter().flatten();
+    let mut values = BTreeSet::from_iter(numbers.map(|number| Posting::number(index.key, *number)));
     for range in ranges {
         match range {
             ValueRange::Texts(Some(from), Some(to)) if from == to => values.extend([Posting::text(index.key, &from)]),
-            ValueRange::Texts(..) => return None,
-            ValueRange::Numbers(from, to) => {
-                let doubles = std::iter::successors(Some(from), |number| (*number < to).then(|| number.next_up()));
-                let doubles = Vec::from_iter(doubles.take(EQUAL_DOUBLES_MAX + 1));
-                if doubles.len() > EQUAL_DOUBLES_MAX {
-                    return None;
-                }
-                values.extend(doubles.into_iter().map(|number| Posting::number(index.key, number)));
-            }
+            ValueRange::Numbers(..) if condition.equal_numbers.is_some() => {}
+            ValueRange::Texts(..) | ValueRange::Numbers(..) => return None,
         }
     }
     Some(values)

@@ -1,8 +1,9 @@
 //! The values that a fragment looks up in a value directory.
 
-use crate::indexing::claims::{ANY_INDEX, part_indexes};
+use crate::indexing::claims::{may_have_wildcards, part_indexes};
 use crate::indexing::compound::equal_values;
 use crate::indexing::groups::groups;
+use crate::indexing::identity::ANY_INDEX;
 use crate::limits::DIRECTORY_BUCKETS_MAX;
 use phoenixmldb_store::posting::{Group, Posting};
 use phoenixmldb_types::{DeclaredIndex, ValueDirectory};
@@ -36,7 +37,16 @@ pub fn buckets(directory: &ValueDirectory, conditions: &[Condition]) -> Option<V
     let has_no_null = |values: &BTreeSet<Posting>| !values.contains(&Posting::text(ANY_INDEX, ""));
     let values_of = |index: DeclaredIndex| {
         let named = conditions.iter().filter_map(as_claimed);
-        named.filter_map(|condition| equal_values(&index, &condition)).filter(has_no_null).min_by_key(BTreeSet::len)
+        let equalities = named.filter_map(|condition| {
+            let is_below_root = condition.is_rooted && condition.parents.len() == 1;
+            Some((equal_values(&index, &condition).filter(has_no_null)?, is_below_root))
+        });
+        equalities.min_by_key(|(values, _)| values.len())
     };
-    groups(&part_indexes(directory).map(values_of).collect::<Option<Vec<_>>>()?, DIRECTORY_BUCKETS_MAX)
+    let (values, is_below_root): (Vec<_>, Vec<_>) = part_indexes(directory).map(values_of).collect::<Option<_>>()?;
+    let mut buckets = groups(&values, DIRECTORY_BUCKETS_MAX)?;
+    if may_have_wildcards(&directory.definition) && is_below_root.contains(&false) {
+        buckets.push(Group::default());
+    }
+    Some(buckets)
 }

@@ -14,15 +14,19 @@
 //! of nodes with the same local name outside the namespace that its path specifies. They serve `a/text()` and `*:a`.
 
 use crate::error::CoordinatorError;
-use crate::indexing::claims::{self, PartValues};
+use crate::indexing::claims::{self, Match, NodeValue, PartValues};
 use crate::indexing::groups;
 use crate::indexing::json_digests::JsonDigests;
 use crate::indexing::marks::{Marks, OwnedNode, has_marks};
+use crate::indexing::pairing::Places;
+use crate::indexing::xml_digests::XmlDigests;
 use crate::limits::{INDEXED_VALUES_MAX, INDEXED_WORDS_MAX};
 use phoenixmldb_store::DecodeError;
-use phoenixmldb_store::posting::{Posting, Postings};
+use phoenixmldb_store::posting::{ClaimedValue, Posting, Postings};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{DeclaredIndex, IndexKey, IndexPath, IndexType, KeyName, MapContainer, Metadata};
+use phoenixmldb_types::{
+    DeclaredIndex, IndexKey, IndexPath, IndexType, KeyName, MapContainer, Metadata, ValueDirectory,
+};
 use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::json_escapes::Unescaper;
 use phoenixmldb_xdm::json_values::{JsonValue, JsonValues};
@@ -34,12 +38,14 @@ use phoenixmldb_xquery::fulltext::{Language, Markup};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-/// The error of a block that cannot be decoded while its values are looked for.
+const SCHEMA_INSTANCE: &str = "http://www.w3.org/2001/XMLSchema-instance";
+
 #[must_use]
 pub fn has_name(name: &QName, wanted: &KeyName) -> bool {
     *name.local == *wanted.local && *name.uri == *wanted.uri
 }
 
+/// The error of a block that cannot be decoded while its values are looked for.
 pub fn unreadable(error: DecodeError) -> CoordinatorError {
     CoordinatorError::Internal { what: "looking up index values", reason: error.to_string() }
 }
@@ -73,7 +79,15 @@ fn searched(index: &DeclaredIndex, condition: &Condition, range: &ValueRange) ->
     let (is_text, values) = (matches!(range, ValueRange::Texts(..)), || range.clone());
     match (index.definition.value_type(), condition.compared_as) {
         (IndexType::Any, ComparedAs::Untyped) => Some(values()),
-        (IndexType::String, ComparedAs::Untyped) => is_text.then(values),
+        (IndexType::String, ComparedAs::Untyped) | (IndexType::LowerCase, ComparedAs::LowerCase) => {
+            is_text.then(values)
+        }
+        (IndexType::LowerCase, ComparedAs::Untyped) => match range {
+            ValueRange::Texts(Some(from), Some(to)) if from == to => {
+                Some(ValueRange::Texts(Some(from.to_lowercase()), Some(from.to_lowercase())))
+            }
+            ValueRange::Texts(..) | ValueRange::Numbers(..) => None,
+        },
         // Without NaN, which equals nothing, it cannot tell whether there is a value.
         (IndexType::Number, ComparedAs::Untyped) => (!is_text).then(values),
         (IndexType::Date, ComparedAs::Date)
@@ -105,7 +119,7 @@ fn searched(index: &DeclaredIndex, condition: &Condition, range: &ValueRange) ->
             let is_left_out = without_stop_words && language.is_some_and(|known| form.is_left_out(known, is_wanted));
             (!is_left_out).then(|| ValueRange::Texts(Some(from.clone()), Some(to.clone())))
         }
-        (IndexType::Any | IndexType::String | IndexType::Number, _)
+        (IndexType::Any | IndexType::String | IndexType::LowerCase | IndexType::Number, _)
         | (IndexType::Date | IndexType::DateTime | IndexType::Boolean, _) => None,
     }
 }
@@ -204,6 +218,9 @@ struct Target {
     place: usize,
     /// The definition does not name this value, so it does not count as unfit.
     is_additional: bool,
+    /// The node is an item of the array that the definition names.
+    is_item: bool,
+    at: Match,
 }
 
 /// An open element that has an index.
@@ -212,6 +229,7 @@ struct IndexedElement {
     from: usize,
     /// Where its current text child begins there.
     child_from: usize,
+    is_nilled: bool,
     targets: Vec<Target>,
 }
 
@@ -230,23 +248,16 @@ enum Values {
 impl Found {
     fn add(&mut self, value: &str, is_additional: bool) {
         let value_type = self.index.definition.value_type();
-        match &mut self.values {
-            Values::Posted(postings, marks) => {
-                marks.add_value(value_type, value);
-                add_postings(&self.index, postings, value, is_additional);
-            }
-            Values::Claimed(_) if is_additional => {}
-            Values::Claimed(claimed) => claimed.add(value_type, value),
+        if let Values::Posted(postings, marks) = &mut self.values {
+            marks.add_value(value_type, value);
+            add_postings(&self.index, postings, value, is_additional);
         }
     }
 
     /// Adds the value of an element. The items of an array have been added on their own.
     fn add_element(&mut self, text: &str, json: Option<JsonValue>, is_additional: bool) {
-        let is_respelled = json == Some(JsonValue::Number) && json_number::is_respelled(text);
-        let canonical = is_respelled.then(|| json_number::canonical(&text.into()));
         match (&mut self.values, json) {
-            (Values::Claimed(_), Some(JsonValue::Null | JsonValue::Array | JsonValue::Object)) => {}
-            (Values::Claimed(_), _) => self.add(canonical.as_deref().unwrap_or(text), is_additional),
+            (Values::Claimed(_), _) => {}
             // Comparing an object is an error, which the query has to raise.
             (Values::Posted(..), Some(JsonValue::Object)) => self.overflow(),
             (Values::Posted(postings, marks), Some(JsonValue::Array)) => {
@@ -254,8 +265,8 @@ impl Found {
                 add_string_value(&self.index, postings, text);
             }
             (Values::Posted(postings, _), _) => {
-                if let Some(canonical) = canonical {
-                    add_postings(&self.index, postings, &canonical, true);
+                if json == Some(JsonValue::Number) && json_number::is_respelled(text) {
+                    add_postings(&self.index, postings, &json_number::canonical(&text.into()), true);
                 }
                 self.add(text, is_additional);
             }
@@ -266,7 +277,7 @@ impl Found {
     fn overflow(&mut self) {
         match &mut self.values {
             Values::Posted(postings, _) => *postings = BTreeSet::from([Posting::any(self.index.key)]),
-            Values::Claimed(claimed) => claimed.overflow(),
+            Values::Claimed(claimed) => claimed.fail(ClaimedValue::TooMany),
         }
     }
 }
@@ -278,8 +289,10 @@ pub struct ValueCollector {
     found: Vec<Found>,
     /// Every document matches every condition of these indexes, so nodes of the previous release that read them miss nothing.
     outdated: Vec<IndexKey>,
-    /// The number of each value directory, and how many paths it has.
-    directories: Vec<(u64, usize)>,
+    /// Each has one entry in `found` for each of its paths.
+    directories: Vec<ValueDirectory>,
+    places: Places,
+    xml_digests: XmlDigests,
     json_values: JsonValues,
     /// Only a JSON document has objects to identify.
     json_digests: Option<JsonDigests>,
@@ -315,6 +328,8 @@ impl ValueCollector {
             outdated: outdated.iter().map(|index| index.key).collect(),
             found: indexes.into_iter().flat_map(with_leading).map(posted).collect(),
             directories: Vec::new(),
+            places: Places::default(),
+            xml_digests: XmlDigests::default(),
             json_values: JsonValues::default(),
             json_digests: None,
             text: String::new(),
@@ -328,16 +343,19 @@ impl ValueCollector {
     /// Also collects the claims of documents.
     pub fn add_directories(&mut self, container: &MapContainer) {
         for directory in container.maintained_directories() {
-            let before = self.found.len();
-            let claimed = |index| Found { index, values: Values::Claimed(PartValues::default()) };
+            let claimed = |index: DeclaredIndex| Found {
+                values: Values::Claimed(PartValues::new(directory, &index.definition)),
+                index,
+            };
             self.found.extend(claims::part_indexes(directory).map(claimed));
-            self.directories.push((directory.number, self.found.len() - before));
+            self.directories.push(directory.clone());
         }
     }
 
     pub fn add_metadata(&mut self, metadata: Option<&Metadata>) {
         for (key, value) in metadata.iter().flat_map(|metadata| metadata.values()) {
-            let indexes = self.indexes_with(None, |path| matches!(path, IndexPath::Metadata(wanted) if wanted == key));
+            let indexes =
+                self.indexes_with(None, 0, |path| matches!(path, IndexPath::Metadata(wanted) if wanted == key));
             self.add(&indexes, value);
         }
     }
@@ -368,12 +386,16 @@ impl ValueCollector {
         }
         self.unescaper = Unescaper::default();
         self.json_values = JsonValues::default();
+        self.json_digests = None;
         let mut parts = self.found.iter_mut().filter_map(|found| match &mut found.values {
-            Values::Claimed(claimed) => Some(std::mem::take(claimed)),
+            Values::Claimed(claimed) => Some(claimed.take()),
             Values::Posted(..) => None,
         });
-        let of_directory =
-            |(number, paths): &(u64, usize)| claims::claims(*number, &Vec::from_iter(parts.by_ref().take(*paths)));
+        let places = std::mem::take(&mut self.places);
+        let of_directory = |directory: &ValueDirectory| {
+            let parts = Vec::from_iter(parts.by_ref().take(directory.definition.leading().len() + 1));
+            claims::claims(directory, &parts, &places)
+        };
         let claims = self.directories.iter().flat_map(of_directory).collect();
         Postings { entries, index_version: self.index_version, cover: None, claims }
     }
@@ -399,22 +421,25 @@ impl ValueCollector {
     }
 
     /// The indexes with such a path, for a node with this name or for metadata.
-    fn indexes_with(&self, name: Option<&QName>, is_wanted: impl Fn(&IndexPath) -> bool) -> Vec<Target> {
+    fn indexes_with(&self, name: Option<&QName>, depth: usize, is_wanted: impl Fn(&IndexPath) -> bool) -> Vec<Target> {
         let target = |(place, Found { index, .. }): (usize, &Found)| {
-            let mut paths = index.definition.paths().iter().filter(|path| is_wanted(path)).peekable();
+            let mut paths = index.definition.paths().iter().enumerate().filter(|(_, path)| is_wanted(path)).peekable();
             paths.peek()?;
-            let is_named = paths.any(|path| match path {
+            let named = paths.filter(|(_, path)| match path {
                 IndexPath::Nodes { node, .. } => name.is_some_and(|name| fits(name, &node.name, true)),
                 IndexPath::Metadata(_) => true,
             });
-            Some(Target { place, is_additional: !is_named })
+            let paths = named.fold(0, |bits: u16, (position, _)| bits | (1 << position));
+            Some(Target { place, is_additional: paths == 0, is_item: false, at: Match { paths, depth } })
         };
         self.found.iter().enumerate().filter_map(target).collect()
     }
 
     /// The indexes of an element or attribute inside the open elements.
     fn indexes_of(&self, name: &QName, is_attribute: bool) -> Vec<Target> {
-        self.indexes_with(Some(name), |path| is_at(path, name, is_attribute, self.names.iter().rev()))
+        self.indexes_with(Some(name), self.names.len() + 1, |path| {
+            is_at(path, name, is_attribute, self.names.iter().rev())
+        })
     }
 
     /// Gives an item the indexes of its array, apart from those that have the words of the whole array.
@@ -422,7 +447,7 @@ impl ValueCollector {
         for target in self.open.last().into_iter().flatten().flat_map(|array| &array.targets) {
             let has_words = matches!(self.found[target.place].index.definition.value_type(), IndexType::Text { .. });
             if !has_words && targets.iter().all(|own| own.place != target.place) {
-                targets.push(*target);
+                targets.push(Target { is_item: true, ..*target });
             }
         }
     }
@@ -448,21 +473,13 @@ impl ValueCollector {
         }
     }
 
-    fn add_object_claims(&mut self, element: &IndexedElement, digest: [u8; 32]) {
-        for target in element.targets.iter().filter(|target| !target.is_additional) {
-            if let Found { index, values: Values::Claimed(claimed) } = &mut self.found[target.place] {
-                claimed.add_object(index.definition.value_type(), digest);
-            }
-        }
-    }
-
-    /// Until its rebuild ends, a directory has earlier documents under the joined text of their arrays and objects.
-    fn add_joined_claims(&mut self, element: &IndexedElement) {
-        for target in element.targets.iter().filter(|target| !target.is_additional) {
-            if let Found { index, values: Values::Claimed(claimed) } = &mut self.found[target.place]
-                && index.format.claims_joined_text()
-            {
-                claimed.add_if_fit(index.definition.value_type(), &self.text[element.from..]);
+    /// Gives the value of the innermost element, or of one of its attributes, to the value directories.
+    fn add_claims(&mut self, targets: &[Target], node: NodeValue<'_>, attribute: Option<&QName>) {
+        let mut place = None;
+        let mut locate = || *place.get_or_insert_with(|| self.places.locate(&self.names, attribute));
+        for target in targets.iter().filter(|target| !target.is_additional) {
+            if let Values::Claimed(claimed) = &mut self.found[target.place].values {
+                claimed.add(node, target.at, target.is_item, &mut locate);
             }
         }
     }
@@ -487,7 +504,7 @@ fn add_postings(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: 
     let value_type = index.definition.value_type();
     let compared_as = match value_type {
         IndexType::Text { .. } => return add_words(index, postings, value),
-        IndexType::Any | IndexType::String | IndexType::Number => ComparedAs::Untyped,
+        IndexType::Any | IndexType::String | IndexType::LowerCase | IndexType::Number => ComparedAs::Untyped,
         IndexType::Date => ComparedAs::Date,
         IndexType::DateTime => ComparedAs::DateTime,
         IndexType::Boolean => ComparedAs::Boolean,
@@ -495,7 +512,9 @@ fn add_postings(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: 
     if matches!(value_type, IndexType::Any | IndexType::String) {
         postings.insert(Posting::text(key, value));
     }
-    if value_type != IndexType::String {
+    if value_type == IndexType::LowerCase {
+        postings.insert(Posting::text(key, &value.to_lowercase()));
+    } else if value_type != IndexType::String {
         let posting = match number_of(value, compared_as) {
             Some(number) if number.is_nan() => None,
             Some(number) => Some(Posting::number(key, number)),
@@ -541,11 +560,16 @@ impl EventSink for ValueCollector {
         self.names.push(name.clone());
         let from = self.text.len();
         self.markup.start_element(name, from);
-        if let Some(digests) = &mut self.json_digests {
-            let is_claimed = targets.iter().any(|target| matches!(self.found[target.place].values, Values::Claimed(_)));
-            digests.start_element(is_claimed, from);
+        let mut claimed = targets.iter().filter_map(|target| match &self.found[target.place].values {
+            Values::Claimed(claimed) => Some(claimed),
+            Values::Posted(..) => None,
+        });
+        match &mut self.json_digests {
+            Some(digests) => digests.start_element(claimed.next().is_some(), from),
+            None => self.xml_digests.start_element(claimed.any(PartValues::compares_structures), from),
         }
-        self.open.push((!targets.is_empty()).then_some(IndexedElement { from, child_from: from, targets }));
+        let is_indexed = !targets.is_empty();
+        self.open.push(is_indexed.then_some(IndexedElement { from, child_from: from, is_nilled: false, targets }));
         Ok(())
     }
 
@@ -554,15 +578,22 @@ impl EventSink for ValueCollector {
         self.json_values.attribute(name, value);
         if !self.unescaper.takes(name, value) {
             self.mark_node(name, true);
-            self.add(&self.indexes_of(name, true), value);
+            let targets = self.indexes_of(name, true);
+            self.add(&targets, value);
+            self.add_claims(&targets, NodeValue { text: value, ..NodeValue::default() }, Some(name));
+            self.xml_digests.attribute(name, value);
+            if let Some(Some(element)) = self.open.last_mut()
+                && (&*name.local, &*name.uri) == ("nil", SCHEMA_INSTANCE)
+            {
+                element.is_nilled = matches!(value.trim_ascii(), "true" | "1");
+            }
         }
         Ok(())
     }
 
     fn end_element(&mut self) -> Result<(), SinkError> {
         self.unescaper.end_element();
-        let name = self.names.pop();
-        if let Some(name) = &name {
+        if let Some(name) = self.names.last() {
             let owned = Self::owned_nodes(&mut self.found);
             owned.filter(|(path, _)| *name.local == *path.owner.local).for_each(|(_, marks)| marks.end_owner());
         }
@@ -571,21 +602,24 @@ impl EventSink for ValueCollector {
         if matches!(self.open.last(), Some(Some(element)) if element.child_from > element.from) {
             self.end_text_child();
         }
+        let name = self.names.last();
         let element = self.open.pop().flatten();
         let from = element.as_ref().map(|element| element.from).or_else(|| self.json_digests.as_ref()?.text_from());
         let text = from.and_then(|from| self.text.get(from..)).unwrap_or_default();
         let json = self.json_values.end_element(text);
-        let followed = self.json_digests.as_mut().zip(name);
-        let object = followed.and_then(|(digests, name)| digests.end_element(&name.local, json, text));
+        let structure = name.and_then(|name| match &mut self.json_digests {
+            Some(digests) => digests.end_element(&name.local, json, text),
+            None => self.xml_digests.end_element(name, &self.text),
+        });
         if let Some(element) = element {
-            if let Some(digest) = object {
-                self.add_object_claims(&element, digest);
-            }
             self.add_element(&element, json);
-            if json != Some(JsonValue::Null) {
-                self.add_joined_claims(&element);
-            }
+            let texts = std::mem::take(&mut self.text);
+            let node = NodeValue { text: &texts[element.from..], json, structure, is_nilled: element.is_nilled };
+            self.add_claims(&element.targets, node, None);
+            self.text = texts;
         }
+        self.names.pop();
+        self.places.close_to(self.names.len());
         if self.open.iter().all(Option::is_none) {
             self.text.clear();
             self.markup.clear();
@@ -611,6 +645,7 @@ impl EventSink for ValueCollector {
             let text = self.unescaper.text(text);
             self.text.push_str(&text);
             self.markup.text(&text);
+            self.xml_digests.text(&text);
         }
         // Only a stream has so much. The document then matches every condition of these indexes.
         if self.text.len() > DOCUMENT_BYTES_MAX {
@@ -627,4 +662,4 @@ impl EventSink for ValueCollector {
 
 #[cfg(test)]
 #[path = "values_test.rs"]
-mod tests;
+pub(super) mod tests;

@@ -9,7 +9,7 @@ use phoenixmldb_types::{ContainerId, ContainerName, IndexChanges, IndexDefinitio
 use phoenixmldb_xdm::ParseOptions;
 use phoenixmldb_xquery::distribute::FragmentPlan;
 
-fn conditions(query: &str) -> Vec<Condition> {
+pub(in crate::indexing) fn conditions(query: &str) -> Vec<Condition> {
     let fragment = query.replace("$D", "$Q{urn:phoenixmldb:fragment}documents");
     FragmentPlan::analyze(&fragment).unwrap().conditions(&[], crate::time::utc(0))
 }
@@ -32,7 +32,7 @@ fn entries(definitions: &[&str], xml: &str) -> BTreeSet<Posting> {
     all
 }
 
-fn container(version: u64, added: Vec<DeclaredIndex>) -> MapContainer {
+pub(in crate::indexing) fn container(version: u64, added: Vec<DeclaredIndex>) -> MapContainer {
     MapContainer {
         name: ContainerName::parse("orders").unwrap(),
         id: ContainerId(1),
@@ -269,34 +269,4 @@ fn an_index_marks_what_its_values_do_not_show() {
 fn a_document_with_too_many_values_matches_every_condition() {
     let many: String = (0..INDEXED_VALUES_MAX).map(|number| format!("<a>{number}</a>")).collect();
     assert_eq!(entries(&["a"], &format!("<r>{many}</r>")), BTreeSet::from([Posting::any(IndexKey(1))]));
-}
-
-#[test]
-fn json_values_share_a_claim_only_if_they_are_equal() {
-    let mut container = container(1, Vec::new());
-    let directory = phoenixmldb_types::ValueDirectory::new(IndexDefinition::parse("e unique").unwrap(), 1);
-    container.index_changes.directories.push(directory);
-    let claims = |value: &str| {
-        let text = format!(r#"{{"e":{value}}}"#);
-        let document = EncodedDocument::from_text(text.as_bytes(), &ParseOptions::default()).unwrap();
-        let mut collector = ValueCollector::of_indexes(Vec::new(), 1);
-        collector.add_directories(&container);
-        document.replay(&mut collector).unwrap();
-        collector.finish().claims
-    };
-    for (one, other, is_shared) in [
-        (r#"["a","b"]"#, r#""b""#, true),
-        (r#"["a","b"]"#, r#""ab""#, false),
-        ("1.0", "1", true),
-        (r#"{"a":"1","b":[2.0,null]}"#, r#"{"b":[2,null],"a":"1"}"#, true),
-        (r#"[{"a":1},{"a":2}]"#, r#"{"a":2}"#, true),
-        (r#"{"a":"1","b":"23"}"#, r#"{"a":"12","b":"3"}"#, false),
-        (r#"{"a":[1,2]}"#, r#"{"a":[2,1]}"#, false),
-        (r#"{"a":1}"#, r#"{"b":1}"#, false),
-        (r#"{"a":1}"#, r#"{"a":"1"}"#, false),
-        (r#"{"a":1}"#, "1", false),
-        ("{}", r#""""#, false),
-    ] {
-        assert_eq!(!claims(one).is_disjoint(&claims(other)), is_shared, "{one} and {other}");
-    }
 }

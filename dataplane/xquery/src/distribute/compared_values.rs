@@ -38,11 +38,13 @@ pub(super) struct Accepted {
     pub(super) compared_as: ComparedAs,
     pub(super) ranges: Vec<ValueRange>,
     pub(super) json: JsonMatching,
+    /// As in [`Condition`](super::index_predicates::Condition).
+    pub(super) equal_numbers: Option<Vec<f64>>,
 }
 
 impl Accepted {
     pub(super) fn new(compared_as: ComparedAs, ranges: Vec<ValueRange>) -> Self {
-        Self { compared_as, ranges, json: JsonMatching::default() }
+        Self { compared_as, ranges, json: JsonMatching::default(), equal_numbers: None }
     }
     /// Narrows this to the values that another test of the same node accepts too. `None`: they are not one range.
     pub(super) fn intersect(&mut self, other: &Self) -> Option<()> {
@@ -63,6 +65,7 @@ impl Accepted {
             _ => return None,
         };
         self.ranges = vec![both?];
+        self.equal_numbers = self.equal_numbers.take().or_else(|| other.equal_numbers.clone());
         Some(())
     }
 }
@@ -87,6 +90,7 @@ pub(super) fn accepted(test: &Test, values: &[Sequence], room_bytes: &mut usize)
     let mut compared_as = None;
     let mut ranges: Vec<ValueRange> = Vec::new();
     let mut json = json_matching(test);
+    let mut equal_numbers = (op == Op::Eq).then(Vec::new);
     for item in values.iter().flat_map(Sequence::iter) {
         let mut atomized = Vec::new();
         item.atomize(&mut atomized).ok()?;
@@ -95,7 +99,11 @@ pub(super) fn accepted(test: &Test, values: &[Sequence], room_bytes: &mut usize)
             return None;
         }
         for value in atomized {
-            let (this, range) = range(test, op, &value)?;
+            let (this, range, number) = range(test, op, &value)?;
+            match (&mut equal_numbers, number) {
+                (Some(numbers), Some(number)) => numbers.extend(Some(number).filter(|number| !number.is_nan())),
+                _ => equal_numbers = None,
+            }
             if *compared_as.get_or_insert(this) != this {
                 return None;
             }
@@ -108,7 +116,7 @@ pub(super) fn accepted(test: &Test, values: &[Sequence], room_bytes: &mut usize)
             }
         }
     }
-    Some(vec![Accepted { compared_as: compared_as.unwrap_or_default(), ranges, json }])
+    Some(vec![Accepted { compared_as: compared_as.unwrap_or_default(), ranges, json, equal_numbers }])
 }
 
 fn json_matching(test: &Test) -> JsonMatching {
@@ -136,7 +144,7 @@ fn json_number_range(test: &Test, op: Op, value: &Atomic) -> Option<ValueRange> 
     let number = compares_numbers.then(|| value.canonical_number())??;
     match op {
         Op::Eq => Some(ValueRange::Texts(Some(number.to_string()), Some(number.to_string()))),
-        _ => typed_range(op, &json_number::value(&number)).map(|(_, range)| range),
+        _ => typed_range(op, &json_number::value(&number)).map(|(_, range, _)| range),
     }
 }
 
@@ -162,7 +170,7 @@ fn listed_tokens(test: &Test, values: &[Sequence], room_bytes: &mut usize) -> Op
             _ => accept(listed.max_by_key(|token| token.len())?)?,
         }
     }
-    Some(vec![Accepted { compared_as, ranges, json: json_matching(test) }])
+    Some(vec![Accepted { compared_as, ranges, json: json_matching(test), equal_numbers: None }])
 }
 
 /// The smallest range that includes both.
@@ -179,8 +187,11 @@ fn hull(one: &ValueRange, other: &ValueRange) -> Option<ValueRange> {
     }
 }
 
+/// What is compared, the values that may pass, and the one number that an index has for the nodes that are equal to the operand.
+type Passing = (ComparedAs, ValueRange, Option<f64>);
+
 /// The values `v` of a node for which `v op value` may hold.
-fn range(test: &Test, op: Op, value: &Atomic) -> Option<(ComparedAs, ValueRange)> {
+fn range(test: &Test, op: Op, value: &Atomic) -> Option<Passing> {
     let is_general = matches!(test.relation, Relation::General(_));
     let is_comparison = matches!(test.relation, Relation::General(_) | Relation::Value(_));
     match (test.conversion, value) {
@@ -194,7 +205,7 @@ fn range(test: &Test, op: Op, value: &Atomic) -> Option<(ComparedAs, ValueRange)
         }
         (_, Atomic::JsonNumber(text)) => range(test, op, &Atomic::Untyped(text.clone())),
         (Conversion::Node | Conversion::Untyped | Conversion::Text, Atomic::JsonBoolean(_)) => {
-            Some((ComparedAs::Untyped, text_range(test, op, &value.to_str())?))
+            Some((ComparedAs::Untyped, text_range(test, op, &value.to_str())?, None))
         }
         // A general comparison converts an untyped operand to the type of the other one.
         (Conversion::Cast(target), Atomic::Untyped(_)) if is_general => {
@@ -207,15 +218,17 @@ fn range(test: &Test, op: Op, value: &Atomic) -> Option<(ComparedAs, ValueRange)
             let is_comparable = actual.derives_from(target) || actual.is_numeric() && target.is_numeric();
             typed_range(op, value).filter(|_| is_comparable)
         }
-        (_, Atomic::Untyped(text) | Atomic::String(text, _)) => {
-            Some((ComparedAs::Untyped, text_range(test, op, text)?))
+        (conversion, Atomic::Untyped(text) | Atomic::String(text, _)) => {
+            let is_lowered = conversion == Conversion::LowerCase;
+            let compared_as = if is_lowered { ComparedAs::LowerCase } else { ComparedAs::Untyped };
+            Some((compared_as, text_range(test, op, text)?, None))
         }
         (Conversion::Node | Conversion::Untyped, _) if is_general => typed_range(op, value),
         _ => None,
     }
 }
 
-fn typed_range(op: Op, value: &Atomic) -> Option<(ComparedAs, ValueRange)> {
+fn typed_range(op: Op, value: &Atomic) -> Option<Passing> {
     let (compared_as, low, high) = match (value, typed_number(value)) {
         (_, Some((ComparedAs::Boolean, number))) => (ComparedAs::Boolean, number, number),
         // One second more, because a double does not have every fraction.
@@ -230,7 +243,9 @@ fn typed_range(op: Op, value: &Atomic) -> Option<(ComparedAs, ValueRange)> {
     };
     let from = if matches!(op, Op::Lt | Op::Le) { f64::NEG_INFINITY } else { low };
     let to = if matches!(op, Op::Gt | Op::Ge) { f64::INFINITY } else { high };
-    Some((compared_as, ValueRange::Numbers(from, to)))
+    // Equal values round to the same double, but several doubles round to one float.
+    let number = typed_number(value).map(|(_, number)| number).or_else(|| value.to_double());
+    Some((compared_as, ValueRange::Numbers(from, to), number.filter(|_| !matches!(value, Atomic::Float(_)))))
 }
 
 fn text_range(test: &Test, op: Op, text: &str) -> Option<ValueRange> {

@@ -54,6 +54,8 @@ pub struct Condition {
     pub values: Vec<ValueRange>,
     /// What else satisfies it in a JSON document.
     pub json: JsonMatching,
+    /// For a test for equality with numbers, dates or booleans: the number of the node's value is exactly one of these.
+    pub equal_numbers: Option<Vec<f64>>,
 }
 
 impl Condition {
@@ -75,6 +77,7 @@ impl Condition {
             compared_as,
             values,
             json: JsonMatching::default(),
+            equal_numbers: None,
         })
     }
 
@@ -130,7 +133,10 @@ pub(super) fn conditions(
     for requirement in &requirements.all {
         let all = evaluation.requirement(requirement).into_iter();
         let condition = |one: Accepted| {
-            Some(Condition { json: one.json, ..Condition::new(&requirement.place, one.compared_as, one.ranges)? })
+            // An index takes a date without a time zone as one in UTC.
+            let equal_numbers = one.equal_numbers.filter(|_| current.zone.unwrap_or(0) == 0);
+            let widened = Condition::new(&requirement.place, one.compared_as, one.ranges)?;
+            Some(Condition { json: one.json, equal_numbers, ..widened })
         };
         found.extend(all.filter_map(condition));
     }
@@ -169,6 +175,10 @@ impl Evaluation<'_> {
                 };
                 known.ranges.extend_from_slice(&other.ranges);
                 known.json = known.json.union(other.json);
+                match (&mut known.equal_numbers, &other.equal_numbers) {
+                    (Some(numbers), Some(more)) => numbers.extend(more),
+                    _ => known.equal_numbers = None,
+                }
                 known.ranges.len() <= CONDITION_VALUES_MAX
             });
         }

@@ -168,6 +168,8 @@ pub(super) enum Conversion {
     Untyped,
     /// Its value as a string.
     Text,
+    /// That string in lower case.
+    LowerCase,
     /// A prefix of that string, possibly the empty one.
     Prefix,
     /// A string that consists of whole tokens of that string, possibly none, and whitespace.
@@ -219,6 +221,7 @@ impl<'p> Converting<'p> {
         let conversion = match (name, args) {
             ("data", _) => Conversion::Untyped,
             ("string", _) => Conversion::Text,
+            ("lower-case", [_]) => Conversion::LowerCase,
             ("number", _) => Conversion::Cast(AtomicType::Double),
             ("substring", [_, start, _]) if constant(start)?.to_double() == Some(1.0) => Conversion::Prefix,
             ("substring-before", _) => Conversion::Prefix,
@@ -272,7 +275,8 @@ impl Items {
             (Conversion::Node | Conversion::Untyped | Conversion::Text, next) => next,
             (Conversion::Prefix, Conversion::Text | Conversion::Prefix) => Conversion::Prefix,
             (Conversion::Tokens, Conversion::Text) => Conversion::Tokens,
-            (Conversion::Prefix | Conversion::Tokens | Conversion::Cast(_), _) => return None,
+            (Conversion::LowerCase, Conversion::Text | Conversion::LowerCase) => Conversion::LowerCase,
+            (Conversion::Prefix | Conversion::Tokens | Conversion::LowerCase | Conversion::Cast(_), _) => return None,
         };
         let has_default = self.has_default || converting.has_default && !self.is_present;
         let is_single = self.is_single || !converting.occurrence.accepts_many();

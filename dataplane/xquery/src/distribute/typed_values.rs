@@ -9,6 +9,8 @@ pub enum ComparedAs {
     /// Numbers or texts, as the range of values says.
     #[default]
     Untyped,
+    /// Texts, as `fn:lower-case` returns them.
+    LowerCase,
     /// `xs:date`.
     Date,
     /// `xs:dateTime`.
@@ -53,14 +55,22 @@ pub const ZONE_SECONDS_MAX: f64 = 14.0 * 3_600.0;
 /// A date or time without a time zone is taken as one in UTC.
 #[must_use]
 pub fn number_of(text: &str, compared_as: ComparedAs) -> Option<f64> {
+    match compared_as {
+        ComparedAs::Untyped => phoenixmldb_xdm::atomic::parse_double(text),
+        _ => typed_number(&typed_value(text, compared_as)?).map(|(_, number)| number),
+    }
+}
+
+/// A text as a date, a time or a boolean. `None`: it is no value of the type.
+#[must_use]
+pub fn typed_value(text: &str, compared_as: ComparedAs) -> Option<Atomic> {
     let target = match compared_as {
-        ComparedAs::Untyped => return phoenixmldb_xdm::atomic::parse_double(text),
         ComparedAs::Date => AtomicType::Date,
         ComparedAs::DateTime => AtomicType::DateTime,
         ComparedAs::Boolean => AtomicType::Boolean,
         _ => return None,
     };
-    typed_number(&Atomic::Untyped(text.into()).cast_as(target, &|_| None).ok()?).map(|(_, number)| number)
+    Atomic::Untyped(text.into()).cast_as(target, &|_| None).ok()
 }
 
 /// The number of a date, a time or a boolean, and what it is. `None` for other values.

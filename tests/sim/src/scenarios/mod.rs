@@ -97,7 +97,9 @@ pub fn run(bug: Bug) -> Vec<String> {
         Bug::SelectionIgnoresLocks => play(PLAIN_SEED, selections::only_a_matching_lock_conflicts),
         Bug::ValidateFirstKey => play(PLAIN_SEED, selections::every_shard_key_of_a_query_is_validated),
         Bug::LookupFirstEntry => play_with_controllers(value_directories::a_lookup_finds_a_value_on_every_shard),
-        Bug::UniqueIgnoresOwnCommit => play_with_controllers(value_directories::a_commit_cannot_claim_a_value_twice),
+        Bug::UniqueIgnoresOwnCommit | Bug::UniqueMoveTakesEntry => {
+            play_with_controllers(value_directories::a_commit_cannot_claim_a_value_twice)
+        }
         Bug::DirectoryWithoutFence => {
             play_with_controllers(value_directories::a_node_with_an_old_map_cannot_store_a_duplicate)
         }
@@ -172,6 +174,7 @@ pub fn run(bug: Bug) -> Vec<String> {
         }
         Bug::VotersOnlyInLog => play(PLAIN_SEED, membership::new_voters_outlast_the_log),
         Bug::ChildOnlyInLog => play(PLAIN_SEED, splits::an_open_child_outlasts_the_log),
+        Bug::TimeOnlySyncs => play(PLAIN_SEED, storage::a_disk_that_hangs_in_an_unsynced_write_is_noticed),
         Bug::LeadByHeartbeats => play(PLAIN_SEED, links::a_leader_whose_large_packets_vanish_is_replaced),
         Bug::FailBackBehindBrokenLink => play(PLAIN_SEED, links::leaders_stay_where_every_node_reaches_them),
         Bug::ChangeByCaller => play(PLAIN_SEED, membership::a_change_of_voters_outlasts_its_caller),
