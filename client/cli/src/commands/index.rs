@@ -33,7 +33,7 @@ Examples:
   phoenixmldb-cluster index create orders total
   phoenixmldb-cluster index create orders 'prices: total, @price'
   phoenixmldb-cluster index create orders 'recent: (customer, date as dateTime)'
-  phoenixmldb-cluster index create users email --unique")]
+  phoenixmldb-cluster index create users /map/email --unique")]
     Create {
         /// Container name
         container: String,
