@@ -1,5 +1,5 @@
 //! Whether the disk with the logs answers. A leader whose disk hangs goes on with the majority of the others, and bears no loss of
-//! one of them. So others take over, and it does not lead again before its disk has been well for a while.
+//! one of them. So others take over, and are preferred as leaders until its disk has been well for a while.
 //!
 //! A disk that is nearly full must not become full: a replica that cannot write stops. So its node leads nothing that others can
 //! lead, and takes no more documents as a leader. Once half of the last room is gone, the disk is exhausted: the node accepts only
@@ -9,6 +9,7 @@
 use crate::exclusion::Exclusion;
 use crate::limits::{EXHAUSTED_DISK_ALLOWANCE_BYTES, LOG_WRITE_MS_MAX, SLOW_DISK_MS};
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -40,6 +41,9 @@ impl Default for Stalls {
 #[derive(Default, Debug)]
 pub(crate) struct DiskHealth {
     stalls: Mutex<Stalls>,
+    is_stalled: AtomicBool,
+    /// The peers that have reported a stalled disk in their last answer to a probe.
+    stalled_peers: Mutex<BTreeSet<u64>>,
     is_full: AtomicBool,
     takes_nothing: AtomicBool,
     /// The part of [`EXHAUSTED_DISK_ALLOWANCE_BYTES`] that has been used since the disk was last not full.
@@ -47,9 +51,10 @@ pub(crate) struct DiskHealth {
 }
 
 impl DiskHealth {
-    /// Takes for how long the present write has lasted, and returns whether that is too long.
-    pub(crate) fn is_stalled(&self, writing_for: Duration) -> bool {
-        let is_stalled = writing_for > Duration::from_millis(LOG_WRITE_MS_MAX);
+    /// Takes for how long the oldest unfinished disk operation has lasted, and returns whether that is too long.
+    pub(crate) fn observe(&self, blocked_for: Duration) -> bool {
+        let is_stalled = blocked_for > Duration::from_millis(LOG_WRITE_MS_MAX);
+        self.is_stalled.store(is_stalled, Ordering::Relaxed);
         if is_stalled {
             let mut stalls = self.stalls.lock();
             let now = stalls.started.elapsed();
@@ -58,7 +63,7 @@ impl DiskHealth {
                 stalls.exclusion.prolong(now, first);
             } else {
                 stalls.exclusion.begin(now, first);
-                let ms = writing_for.as_millis();
+                let ms = blocked_for.as_millis();
                 tracing::warn!(
                     "this node's disk has not responded for {ms} ms: transferring leadership of its groups to \
                      other nodes"
@@ -66,6 +71,24 @@ impl DiskHealth {
             }
         }
         is_stalled
+    }
+
+    /// The last result of [`Self::observe`].
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.is_stalled.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_peer_stalled(&self, peer: u64, is_stalled: bool) {
+        let mut peers = self.stalled_peers.lock();
+        if is_stalled {
+            peers.insert(peer);
+        } else {
+            peers.remove(&peer);
+        }
+    }
+
+    pub(crate) fn is_peer_stalled(&self, peer: u64) -> bool {
+        self.stalled_peers.lock().contains(&peer)
     }
 
     /// Says whether there is too little room for more documents, and too little for entries of others.
@@ -92,12 +115,7 @@ impl DiskHealth {
         self.is_full.load(Ordering::Relaxed)
     }
 
-    /// Whether others should lead rather than this node.
-    pub(crate) fn is_unfit(&self) -> bool {
-        self.is_full() || self.was_slow()
-    }
-
-    /// Whether a write has lately taken too long.
+    /// Whether an operation has lately taken too long.
     pub(crate) fn was_slow(&self) -> bool {
         let stalls = self.stalls.lock();
         stalls.exclusion.lasts(stalls.started.elapsed())
@@ -125,12 +143,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_slow_disk_counts_as_slow_for_a_while_and_longer_after_a_relapse() {
         let disk = DiskHealth::default();
-        assert!(!disk.is_stalled(Duration::from_millis(LOG_WRITE_MS_MAX)) && !disk.was_slow());
-        assert!(disk.is_stalled(Duration::from_millis(LOG_WRITE_MS_MAX + 1)) && disk.was_slow());
-        assert!(!disk.is_stalled(Duration::ZERO) && disk.was_slow(), "the next write may take as long");
+        assert!(!disk.observe(Duration::from_millis(LOG_WRITE_MS_MAX)) && !disk.was_slow());
+        assert!(disk.observe(Duration::from_millis(LOG_WRITE_MS_MAX + 1)) && disk.was_slow());
+        assert!(!disk.observe(Duration::ZERO) && disk.was_slow(), "the next write may take as long");
         tokio::time::advance(Duration::from_millis(SLOW_DISK_MS)).await;
         assert!(!disk.was_slow());
-        assert!(disk.is_stalled(Duration::from_millis(LOG_WRITE_MS_MAX + 1)));
+        assert!(disk.observe(Duration::from_millis(LOG_WRITE_MS_MAX + 1)));
         for is_slow in [true, false] {
             tokio::time::advance(Duration::from_millis(SLOW_DISK_MS)).await;
             assert_eq!(disk.was_slow(), is_slow);

@@ -6,6 +6,7 @@
 //! and decides who leads.
 
 use crate::campaign::{NextStep, PreVote};
+use crate::fitness::Fitness;
 use crate::format::{Format, VoteRequest};
 use crate::group::RaftGroup;
 use crate::groups::Groups;
@@ -27,6 +28,10 @@ use std::time::Duration;
 
 /// How many election timeouts a node with a bad disk or network waits before it stands for election.
 const UNFIT_TURNS: u32 = 5;
+
+/// The same for a node whose disk works again after a stall: sound nodes still go first, but if the stall has hit all nodes,
+/// a failover takes only twice as long.
+const RECOVERED_TURNS: u32 = 2;
 
 /// How many of the shortest election timeouts a replica with a backlog of entries to apply waits.
 const BACKLOG_TURNS: u32 = 6;
@@ -130,7 +135,12 @@ impl Groups {
             return now;
         }
         // Others go first while this node is unfit. If all are, somebody has to lead.
-        let turns = if self.is_unfit() { UNFIT_TURNS } else { 1 };
+        let symptoms = self.symptoms();
+        let turns = match symptoms.fitness() {
+            Fitness::Sound => 1,
+            Fitness::Recovered if !symptoms.was_network_faulty => RECOVERED_TURNS,
+            Fitness::Recovered | Fitness::Impaired | Fitness::Stalled => UNFIT_TURNS,
+        };
         let draw_timeout = || group.draw_election_timeout() * turns;
         match group.campaign().next_step(now, silent, &voters, timing, draw_timeout) {
             NextStep::Wait => {}

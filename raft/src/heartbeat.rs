@@ -202,11 +202,11 @@ async fn run(groups: Weak<Groups>) {
         if now + period > checks_due || groups.take_new_groups() {
             checks_due = groups.check_leaders(now, timing);
         }
-        let is_stalled = groups.disk().is_stalled(groups.engine().writing_for());
+        let is_stalled = groups.disk().observe(groups.engine().blocked_for());
         if handing_over.as_ref().is_none_or(JoinHandle::is_finished) {
             let unfit =
                 if is_stalled || groups.disk().is_full() { groups.all() } else { groups.uncallable(now, timing) };
-            handing_over = (!unfit.is_empty()).then(|| tokio::spawn(step_down(unfit)));
+            handing_over = (!unfit.is_empty()).then(|| tokio::spawn(step_down(unfit, is_stalled)));
         }
         let until_check = checks_due.saturating_sub(now).max(Duration::from_millis(timing.tick_ms()));
         pause = until_check.min(heartbeats_due.saturating_duration_since(Instant::now())).max(Duration::from_millis(1));

@@ -10,7 +10,7 @@ use crate::format::{AppendReply, Format, VoteRequest};
 use crate::group::RaftGroup;
 use crate::groups::Groups;
 use crate::last_contact::Leadership;
-use crate::leadership_transfer::is_question;
+use crate::leadership_transfer::{is_question, worst_fitness_accepted};
 use crate::network::MUST_CATCH_UP;
 use crate::rejection::Rejection;
 use crate::resign::RESIGNED;
@@ -55,8 +55,8 @@ impl Groups {
         if kind == Kind::Readmit {
             return self.receive_readmission(group, body).await;
         }
-        if kind == Kind::TransferLeader && self.is_unfit() {
-            return Err("the node's disk is full or was recently slow, or its network is faulty".to_owned());
+        if kind == Kind::TransferLeader && self.symptoms().fitness() > worst_fitness_accepted(body) {
+            return Err(Rejection::Unfit.to_string());
         }
         if matches!(kind, Kind::Append | Kind::Vote | Kind::PreVote | Kind::TransferLeader) {
             self.admit_sender(body)?;

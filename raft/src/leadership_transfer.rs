@@ -9,7 +9,9 @@
 //! another replica is elected, even if the voter never hears of it. So the voter is asked first. If nobody is elected all the same, the
 //! leader ends its term. A voter that has not applied its log is never chosen: see `apply_progress.rs`.
 
+use crate::encoding::encode;
 use crate::error::GroupError;
+use crate::fitness::Fitness;
 use crate::format::{Format, VoteRequest};
 use crate::group::RaftGroup;
 use crate::limits::{
@@ -17,12 +19,14 @@ use crate::limits::{
     TRANSFER_TIMEOUT_MS,
 };
 use crate::openraft_errors::stopped;
+use crate::rejection::Rejection;
 use crate::status::{GroupStatus, Role};
-use crate::transport::{Kind, Lane};
+use crate::transport::{Kind, Lane, TransportError};
 use crate::type_config::{C, LogId, Vote};
 use openraft::raft::TransferLeaderRequest;
 use phoenixmldb_types::boxed;
 use phoenixmldb_types::planted::{self, Bug};
+use std::cmp::Reverse;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -30,6 +34,15 @@ use tokio::time::Instant;
 /// release answers it.
 pub(crate) fn is_question(request: &TransferLeaderRequest<C>) -> bool {
     request.from_leader().leader_id.term == 0
+}
+
+/// The worst fitness with which the receiver of a transfer request agrees to it. A question names it, and otherwise asks for a
+/// sound node. A transfer follows a question, and its leader has already stopped serving.
+pub(crate) fn worst_fitness_accepted(request: &[u8]) -> Fitness {
+    match TransferLeaderRequest::<C>::decode_more::<Fitness>("transfer request", request) {
+        Ok((request, worst)) if is_question(&request) => worst.unwrap_or(Fitness::Sound),
+        Ok(_) | Err(_) => Fitness::Impaired,
+    }
 }
 
 pub(crate) enum TransferTarget {
@@ -41,21 +54,26 @@ pub(crate) enum TransferTarget {
 }
 
 impl RaftGroup {
-    /// Chooses who could lead instead. Of the voters that `may` allows, that accept and that are current, it takes the one
-    /// with most of the log.
-    pub(crate) async fn transfer_target(&self, status: &GroupStatus, may: impl Fn(u64) -> bool) -> TransferTarget {
+    /// Chooses who could lead instead. Of the voters that `may` allows, that accept and that are current, it takes the
+    /// fittest, and among those the one with most of the log.
+    pub(crate) async fn transfer_target(
+        &self,
+        status: &GroupStatus,
+        worst: Fitness,
+        may: impl Fn(u64) -> bool,
+    ) -> TransferTarget {
         let others = status.voters.keys().copied().filter(|id| *id != self.own().raft_id && may(*id));
         let others: Vec<u64> = others.collect();
-        let answers = futures::future::join_all(others.iter().map(|id| self.accepts_leadership(*id))).await;
-        let willing = others.into_iter().zip(answers).filter(|(_, answer)| answer.is_ok()).map(|(id, _)| id);
-        let mut willing: Vec<u64> = willing.collect();
+        let answers = futures::future::join_all(others.iter().map(|id| self.accepts_leadership(*id, worst))).await;
+        let willing = others.into_iter().zip(answers).filter_map(|(id, answer)| Some((id, answer.ok()?)));
+        let mut willing: Vec<(u64, Fitness)> = willing.collect();
         if willing.is_empty() {
             return TransferTarget::Unavailable;
         }
         let matched = |id: &u64| status.matched.get(id).copied().unwrap_or(0);
-        willing.retain(|id| status.last_index.saturating_sub(matched(id)) <= TRANSFER_LAG_ENTRIES_MAX);
-        willing.sort_by_key(matched);
-        for id in willing.into_iter().rev() {
+        willing.retain(|(id, _)| status.last_index.saturating_sub(matched(id)) <= TRANSFER_LAG_ENTRIES_MAX);
+        willing.sort_by_key(|(id, fitness)| (Reverse(*fitness), matched(id)));
+        for (id, _) in willing.into_iter().rev() {
             if self.is_current(id).await {
                 return TransferTarget::Ready(id);
             }
@@ -70,10 +88,20 @@ impl RaftGroup {
 
     /// Transfers leadership to a voter, and waits until that one leads.
     ///
-    /// [`GroupError::Refused`]: the target is no voter, lags, is stopping or does not answer, and this replica still
-    /// leads. [`GroupError::Timeout`]: the target did not take over. Nobody leads until the next election ends.
+    /// [`GroupError::Refused`]: the target is no voter, lags, is stopping, has had a fault recently or does not answer, and
+    /// this replica still leads. [`GroupError::Timeout`]: the target did not take over. Nobody leads until the next election ends.
     #[boxed]
     pub async fn transfer_leader(&self, to: u64) -> Result<(), GroupError> {
+        self.transfer_if_fit(to, Fitness::Sound).await
+    }
+
+    /// As [`Self::transfer_leader`], for a leader that has to go: the target may have had a fault, if it has recovered.
+    #[boxed]
+    pub async fn surrender_leader(&self, to: u64) -> Result<(), GroupError> {
+        self.transfer_if_fit(to, Fitness::Recovered).await
+    }
+
+    async fn transfer_if_fit(&self, to: u64, worst: Fitness) -> Result<(), GroupError> {
         let status = self.status();
         if status.leader.as_ref().is_some_and(|leader| leader.raft_id == to) {
             return Ok(());
@@ -84,7 +112,7 @@ impl RaftGroup {
         if !status.voters.contains_key(&to) {
             return Err(GroupError::Refused { reason: "the target is not a voter of this group".to_owned() });
         }
-        self.accepts_leadership(to).await?;
+        self.accepts_leadership(to, worst).await?;
         self.wait_for_log(to, status.last_index).await?;
         if !self.is_current(to).await {
             return Err(GroupError::Refused { reason: "the target is still applying its log".to_owned() });
@@ -116,16 +144,23 @@ impl RaftGroup {
         }
     }
 
-    /// Asks a voter whether it would take over now. The error says why not.
-    async fn accepts_leadership(&self, id: u64) -> Result<(), GroupError> {
+    /// Asks a voter whether it would take over now, and returns its fitness, which is `worst` or better. The error says why not.
+    async fn accepts_leadership(&self, id: u64, worst: Fitness) -> Result<Fitness, GroupError> {
         let refused = |reason: String| GroupError::Refused { reason };
         let peer = &self.member(id).ok_or_else(|| refused("the target is not a member of this group".to_owned()))?;
         let request = TransferLeaderRequest::<C>::new(Vote::new(0, 0), id, None);
-        let asked = self.transport().call(peer, Lane::Urgent, self.id(), Kind::TransferLeader, request.encode());
-        match tokio::time::timeout(Duration::from_millis(TRANSFER_ASK_MS), asked).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(refused(format!("the target did not take over: {error}"))),
-            Err(_) => Err(refused(format!("the target, {peer}, is not responding"))),
+        let mut fitness = Fitness::Sound;
+        loop {
+            let question = encode(&(request.to_layout(), fitness));
+            let asked = self.transport().call(peer, Lane::Urgent, self.id(), Kind::TransferLeader, question);
+            match tokio::time::timeout(Duration::from_millis(TRANSFER_ASK_MS), asked).await {
+                Ok(Ok(_)) => return Ok(fitness),
+                Ok(Err(TransportError::Refused { reason: Rejection::Unfit, .. })) if fitness < worst => {
+                    fitness = if fitness == Fitness::Sound { Fitness::Recovered } else { worst };
+                }
+                Ok(Err(error)) => return Err(refused(format!("the target did not take over: {error}"))),
+                Err(_) => return Err(refused(format!("the target, {peer}, is not responding"))),
+            }
         }
     }
 
@@ -187,9 +222,11 @@ impl RaftGroup {
 /// keeps its leader.
 const LOOKS_MAX: u32 = 3;
 
-/// Lets other voters lead these groups, where they can. This replica may lead again later.
-pub(crate) async fn step_down(groups: Vec<RaftGroup>) {
-    futures::future::join_all(groups.iter().map(RaftGroup::step_down)).await;
+/// Lets other voters lead these groups, where they can. This replica may lead again later. If the reason
+/// `is_stall`, the attempts end with the stall: after one that has hit all nodes, no other is a better leader.
+pub(crate) async fn step_down(groups: Vec<RaftGroup>, is_stall: bool) {
+    let all = groups.iter().map(|group| group.step_down_while(move || !is_stall || group.disk().is_stalled()));
+    futures::future::join_all(all).await;
     // Where nobody else can lead, they are asked again later.
     tokio::time::sleep(Duration::from_millis(STEP_DOWN_PAUSE_MS)).await;
 }
@@ -197,12 +234,18 @@ pub(crate) async fn step_down(groups: Vec<RaftGroup>) {
 impl RaftGroup {
     /// Lets another voter take over, or finds that none can.
     pub(crate) async fn step_down(&self) {
+        self.step_down_while(|| true).await;
+    }
+
+    async fn step_down_while(&self, is_needed: impl Fn() -> bool) {
+        // An impaired successor would hand the group straight back, unless this replica has resigned.
+        let worst = if self.has_resigned() { Fitness::Impaired } else { Fitness::Recovered };
         let mut looks = 0;
-        while looks < LOOKS_MAX {
+        while looks < LOOKS_MAX && is_needed() {
             let status = self.status();
             match status.role {
                 Role::Leader if status.voters.len() <= 1 => return,
-                Role::Leader => match self.transfer_target(&status, |_| true).await {
+                Role::Leader => match self.transfer_target(&status, worst, |_| true).await {
                     TransferTarget::Ready(peer) => match self.transfer_to(peer).await {
                         Ok(()) => return,
                         Err(error) => {

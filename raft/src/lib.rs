@@ -35,6 +35,7 @@
 //! | `ticker` | the timer that periodic work shares |
 //! | `incidents` | restarts tasks that panic, and remembers what the process has survived |
 //! | [`durable_file`] | replaces a small file atomically |
+//! | [`disk_calls`] | times the calls into the file system that are under way |
 //! | [`host`] | the memory and disk space available to the process |
 //! | [`meter`], `round_trips` | counters and latencies; the round-trip time to each peer |
 //! | `testing` | a simulated network and disk, behind the feature of that name |
@@ -50,7 +51,7 @@
 //! | `disk_health` | a node with a slow disk lets others lead |
 //! | `reachability` | so does a node that its followers cannot call |
 //! | `link_probes`, `link_health` | and a node whose links are worse than those of the others |
-//! | `exclusion` | for how long such a node declines to lead again |
+//! | `exclusion`, `fitness` | for how long other leaders are preferred to such a node; which successor is the best |
 //! | `apply_progress` | whether a member has applied enough of its log to vote or lead |
 //! | `quorum` | majorities, and how voters are asked |
 //! | `confirm_leadership`, `read_barrier` | proves leadership for strong reads; one proof for all that wait |
@@ -97,6 +98,7 @@ mod clock_comparison;
 mod cluster_clock;
 mod commit_notices;
 mod confirm_leadership;
+pub mod disk_calls;
 mod disk_health;
 pub mod drill_faults;
 pub mod durable_file;
@@ -106,6 +108,7 @@ pub mod encryption;
 pub mod error;
 mod exclusion;
 mod fence;
+mod fitness;
 mod format;
 #[cfg(test)]
 mod format_test;

@@ -233,11 +233,15 @@ pub const CHANGE_PAUSE_MS: u64 = 50;
 /// Entries that a new member may lack when it gets its vote, in entries: its leader sends them within a moment.
 pub const NEWCOMER_LAG_ENTRIES_MAX: u64 = 200;
 
-/// Longest write of the log, in milliseconds, before other nodes are to lead: a sound disk needs a few, one that cleans up or
+/// Longest disk operation, in milliseconds, before other nodes are to lead: a sound disk needs a few, one that cleans up or
 /// shares its machine some hundred.
 pub const LOG_WRITE_MS_MAX: u64 = 1_500;
 
-/// Time for which a node does not take over leaderships after its disk was slow, in milliseconds: a disk that hangs once often
+/// Longest unfinished operation with which a disk that has stalled recently counts as recovered, in milliseconds: when shared
+/// storage stalls again, the leader may notice that a second before its successor does.
+pub const RECOVERED_DISK_WAIT_MS_MAX: u64 = 500;
+
+/// Time for which other leaders are preferred to a node after its disk was slow, in milliseconds: a disk that hangs once often
 /// does so again. It doubles with each relapse.
 pub const SLOW_DISK_MS: u64 = 30_000;
 
@@ -378,7 +382,7 @@ pub const EXCLUSION_DOUBLINGS_MAX: u32 = 3;
 /// Time after an exclusion from which a fault is no relapse, in milliseconds: links that flap do so more often.
 pub const EXCLUSION_FORGOTTEN_MS: u64 = 600_000;
 
-/// Wait for one write of the log from which a node is not ready, in milliseconds: no working disk takes as long.
+/// Wait for one disk operation from which a node is not ready, in milliseconds: no working disk takes as long.
 pub const UNREADY_DISK_STALL_MS: u64 = 5_000;
 
 /// Pause before a task is restarted after a panic, in milliseconds: one that always fails must not fill the log.

@@ -3,9 +3,11 @@
 //! Heartbeats are small, and prove only that a leader reaches its followers. A probe is larger than any packet, and has a
 //! connection of its own, so that neither a backlog of entries nor a lost probe is mistaken for the other.
 
-use crate::encoding::{decode, encode};
+use crate::encoding::{decode, decode_more, encode};
+use crate::fitness::{Fitness, Symptoms};
 use crate::group::RaftGroup;
 use crate::groups::Groups;
+use crate::incidents::Incident;
 use crate::limits::{
     PROBE_BYTES, PROBE_INTERVAL_MS_MIN, PROBE_INTERVAL_PER_PEER_MS, PROBE_REPEATS_MAX, PROBE_SHIFT_MS_MAX,
     TRANSFER_TIMEOUT_MS, UNREADY_DISK_STALL_MS,
@@ -29,7 +31,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// The response is the receiver's view.
+/// The response is the receiver's view, and whether its disk has stalled.
 #[derive(Serialize, Deserialize)]
 struct Probe {
     from: u64,
@@ -42,7 +44,7 @@ static PADDING: [u8; PROBE_BYTES] = [0; PROBE_BYTES];
 /// What a node tells the control plane about its disk and its links.
 #[derive(Clone, Default, Debug)]
 pub struct Progress {
-    /// For how long the running write of the log has been waiting for the disk.
+    /// For how long the oldest unfinished operation has been waiting for the disk.
     pub disk_stalled_for: Duration,
     /// For how long no document has been able to reach the node, although the other nodes reach each other.
     pub isolated_for: Duration,
@@ -145,9 +147,12 @@ async fn exchange(groups: &Weak<Groups>, peer: &Peer, lane: Lane, padding: &'sta
     drop(open);
     match transport.call(peer, lane, GroupId::CONTROL, Kind::Probe, body).await {
         Ok(body) => {
-            if let (Ok(Some(view)), Some(groups)) = (decode::<Option<View>>("probe response", &body), groups.upgrade())
-            {
-                groups.links().receive(peer.raft_id, view);
+            let response = decode_more::<Option<View>, bool>("probe response", &body);
+            if let (Ok((view, is_stalled)), Some(groups)) = (response, groups.upgrade()) {
+                groups.disk().set_peer_stalled(peer.raft_id, is_stalled.unwrap_or(false));
+                if let Some(view) = view {
+                    groups.links().receive(peer.raft_id, view);
+                }
             }
             true
         }
@@ -163,7 +168,7 @@ impl Groups {
         if let Some(view) = probe.view {
             links.receive(probe.from, view);
         }
-        Ok(encode(&links.view()))
+        Ok(encode(&(links.view(), self.disk().is_stalled())))
     }
 
     /// Ends a round, and returns whether this node should give up its leaderships.
@@ -195,10 +200,28 @@ impl Groups {
             && is_majority(&voters, |id| *id != own && links.is_sound(*id))
     }
 
-    /// Whether other nodes should lead rather than this one, because of its disk or its links.
-    pub(crate) fn is_unfit(&self) -> bool {
+    pub(crate) fn symptoms(&self) -> Symptoms {
         let now = self.runtime_clock().now();
-        self.disk().is_unfit() || self.links().is_unfit(now) && !planted::on(Bug::FailBackBehindBrokenLink)
+        let was_network_faulty = self.links().is_unfit(now) && !planted::on(Bug::FailBackBehindBrokenLink);
+        let is_network_faulty = was_network_faulty && self.links().is_at_fault();
+        Symptoms {
+            disk_blocked_for: self.engine().blocked_for(),
+            was_disk_slow: self.disk().was_slow(),
+            is_disk_full: self.disk().is_full(),
+            is_network_faulty,
+            was_network_faulty,
+        }
+    }
+
+    /// Tells operators why a node that works again does not get its leaderships back yet.
+    #[must_use]
+    pub fn exclusion_notice(&self) -> Option<Incident> {
+        let symptoms = self.symptoms();
+        let cause = if symptoms.was_disk_slow { "its disk stalled" } else { "its network was faulty" };
+        (symptoms.fitness() == Fitness::Recovered).then(|| Incident {
+            what: format!("takes over leadership only if no other node can, because {cause} recently"),
+            next: "wait; this ends within minutes unless the fault returns".to_owned(),
+        })
     }
 
     /// Whether documents cannot travel between this node and a peer that is running.
@@ -213,16 +236,20 @@ impl Groups {
         self.links().answers(peer)
     }
 
-    /// The peers that blame their own links, and have handed over all their shards.
+    /// Those of the peers that would keep a request waiting: they ignore probes, their disks have stalled, or they blame their
+    /// own links and have handed over all their shards.
     #[must_use]
-    pub fn demoted_peers(&self) -> BTreeSet<u64> {
-        self.links().demoted_peers()
+    pub fn peers_to_avoid(&self, peers: impl Iterator<Item = u64>) -> BTreeSet<u64> {
+        let links = self.links();
+        let mut avoided = links.demoted_peers();
+        avoided.extend(peers.filter(|peer| !links.answers(*peer) || self.disk().is_peer_stalled(*peer)));
+        avoided
     }
 
     /// Why clients should use another node, although this one has a quorum in some of its groups.
     #[must_use]
     pub fn reason_not_to_serve(&self) -> Option<&'static str> {
-        if self.engine().writing_for() >= Duration::from_millis(UNREADY_DISK_STALL_MS) {
+        if self.engine().blocked_for() >= Duration::from_millis(UNREADY_DISK_STALL_MS) {
             return Some("the disk is not responding");
         }
         if self.links().is_culprit() {
@@ -241,7 +268,7 @@ impl Groups {
     #[must_use]
     pub fn progress(&self) -> Progress {
         let now = self.runtime_clock().now();
-        let disk_stalled_for = self.engine().writing_for();
+        let disk_stalled_for = self.engine().blocked_for();
         let links = self.links();
         Progress {
             disk_stalled_for,

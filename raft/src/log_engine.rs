@@ -137,8 +137,9 @@ pub trait LogEngine: Send + Sync + 'static {
     fn spool_folder(&self) -> Option<PathBuf> {
         None
     }
-    /// For how long the write has lasted that is under way now; zero if there is none.
-    fn writing_for(&self) -> Duration {
+    /// For how long the oldest unfinished call into the disk has lasted; zero if there is none. Engines need not time the
+    /// operations that are submitted to them, because `log_queue.rs` does.
+    fn blocked_for(&self) -> Duration {
         Duration::ZERO
     }
     /// Zeros for engines that do not count.

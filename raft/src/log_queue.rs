@@ -6,16 +6,20 @@
 //!
 //! Submitted one by one, the first append would wake the engine's thread and be synced alone. Likewise, the first callback
 //! would wake the runtime, and its answer would leave in a message of its own.
+//!
+//! Every operation passes here, so this is also where a stalled engine is noticed, whatever it is blocked in.
 
 use crate::log_engine::{Done, LogEngine, LogHead, LogMetrics, LogOp, Submission};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use phoenixmldb_types::GroupId;
+use phoenixmldb_types::planted::{self, Bug};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
+use tokio::time::Instant;
 
 pub(crate) struct LogQueue(Arc<Shared>);
 
@@ -23,6 +27,30 @@ struct Shared {
     engine: Arc<dyn LogEngine>,
     runtime: Handle,
     waiting: Mutex<Vec<Submission>>,
+    unfinished: Arc<Mutex<Unfinished>>,
+}
+
+/// The operations that the engine has received and not completed.
+#[derive(Default)]
+struct Unfinished {
+    count: usize,
+    /// When the oldest of them got its turn. The time in the queue does not count, because a backlog is not a stall.
+    since: Option<Instant>,
+}
+
+impl Unfinished {
+    fn add(&mut self, all: &[Submission], now: Instant) {
+        if self.count == 0 {
+            let first = all.first().filter(|first| first.op.must_sync() || !planted::on(Bug::TimeOnlySyncs));
+            self.since = first.map(|_| now);
+        }
+        self.count += all.len();
+    }
+
+    fn finish_one(&mut self, now: Instant) {
+        self.count -= 1;
+        self.since = (self.count > 0).then_some(now);
+    }
 }
 
 /// The results of operations that were submitted together. Their callbacks run once the last one has been added.
@@ -44,6 +72,7 @@ impl Drop for Completions {
 struct Pending {
     done: Option<Done>,
     completions: Arc<Completions>,
+    unfinished: Arc<Mutex<Unfinished>>,
 }
 
 impl Pending {
@@ -55,6 +84,7 @@ impl Pending {
 impl Drop for Pending {
     /// The engine runs outside the tasks of the groups, which would otherwise wait for ever after its panic.
     fn drop(&mut self) {
+        self.unfinished.lock().finish_one(Instant::now());
         if std::thread::panicking() {
             self.complete(Err(io::Error::other("the Raft log panicked")));
         }
@@ -63,7 +93,7 @@ impl Drop for Pending {
 
 impl LogQueue {
     pub(crate) fn new(engine: Arc<dyn LogEngine>, runtime: Handle) -> Self {
-        Self(Arc::new(Shared { engine, runtime, waiting: Mutex::default() }))
+        Self(Arc::new(Shared { engine, runtime, waiting: Mutex::default(), unfinished: Arc::default() }))
     }
 }
 
@@ -71,11 +101,13 @@ impl Shared {
     fn flush(&self) {
         let completions = Arc::new(Completions { runtime: self.runtime.clone(), results: Mutex::default() });
         let collected = |Submission { group, op, done }| {
-            let mut pending = Pending { done: Some(done), completions: completions.clone() };
+            let mut pending =
+                Pending { done: Some(done), completions: completions.clone(), unfinished: self.unfinished.clone() };
             Submission { group, op, done: Box::new(move |result| pending.complete(result)) }
         };
         // Locked until the engine has them, so that the next flush cannot overtake this one.
         let mut waiting = self.waiting.lock();
+        self.unfinished.lock().add(&waiting, Instant::now());
         self.engine.submit_all(waiting.drain(..).map(collected).collect());
     }
 }
@@ -122,11 +154,32 @@ impl LogEngine for LogQueue {
         self.0.engine.spool_folder()
     }
 
-    fn writing_for(&self) -> Duration {
-        self.0.engine.writing_for()
+    fn blocked_for(&self) -> Duration {
+        let since = self.0.unfinished.lock().since;
+        self.0.engine.blocked_for().max(since.map_or(Duration::ZERO, |since| since.elapsed()))
     }
 
     fn metrics(&self) -> LogMetrics {
         self.0.engine.metrics()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_operation_is_timed_from_when_its_turn_comes() {
+        let submission = |op| Submission { group: GroupId::CONTROL, op, done: Box::new(|_| ()) };
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let mut unfinished = Unfinished::default();
+        unfinished.add(&[submission(LogOp::Committed(Bytes::new()))], at(1));
+        unfinished.add(&[submission(LogOp::Vote(Bytes::new()))], at(2));
+        assert_eq!(unfinished.since, Some(at(1)));
+        unfinished.finish_one(at(3));
+        assert_eq!(unfinished.since, Some(at(3)));
+        unfinished.finish_one(at(4));
+        assert_eq!(unfinished.since, None);
     }
 }

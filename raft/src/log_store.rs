@@ -486,14 +486,25 @@ impl RaftLogReader<C> for LogStore {
         R: RangeBounds<u64> + Clone + Debug + Send,
     {
         let (from, to) = bounds(&range);
-        self.read(from, to, usize::MAX)
+        // The engine may not have carried out a purge yet.
+        let kept_from = self.shared.lock().purged.map_or(0, |purged| purged.index + 1);
+        self.read(from.max(kept_from), to, usize::MAX)
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         let entries = self.read(start, end, APPEND_BYTES_MAX)?;
-        // A follower would take later entries as if they followed `start - 1`. openraft treats none as a heartbeat.
-        let has_start = entries.first().is_some_and(|first| first.log_id.index == start);
-        Ok(if has_start { entries } else { Vec::new() })
+        // A follower would take later entries as if they followed `start - 1`.
+        if start >= end || entries.first().is_some_and(|first| first.log_id.index == start) {
+            return Ok(entries);
+        }
+        let shared = self.shared.lock();
+        let reaches_start = |log_id: Option<LogId>| log_id.is_some_and(|log_id| log_id.index >= start);
+        if reaches_start(shared.last) && !reaches_start(shared.purged) {
+            return Err(invalid(format!("log entry {start} is missing")));
+        }
+        // openraft asks only for entries that it has not removed. Should it ever do otherwise, it treats none as a heartbeat,
+        // whereas an error would stop the node.
+        Ok(Vec::new())
     }
 
     /// Reads in pieces, because after a start a whole log may wait to be applied.
@@ -635,5 +646,15 @@ mod tests {
         log.purge(log_id(4)).await.unwrap();
         assert_eq!(log.limited_get_log_entries(3, 8).await.unwrap().len(), 0);
         assert_eq!(log.limited_get_log_entries(5, 8).await.unwrap().len(), 3);
+    }
+
+    #[tokio::test]
+    async fn a_missing_entry_to_replicate_is_an_error() {
+        let engine = Arc::new(MemoryLog::default());
+        let log_id = openraft::LogId::<CommittedLeader>::new_term_index(1, 5);
+        let last = Entry { log_id, payload: openraft::EntryPayload::Blank };
+        engine.carry_out(GroupId::CONTROL, LogOp::Append(vec![(5, last.encode())]));
+        let mut log = LogStore::open(engine, GroupId::CONTROL, Arc::default()).unwrap();
+        assert_eq!(log.limited_get_log_entries(4, 6).await.unwrap_err().to_string(), "log entry 4 is missing");
     }
 }

@@ -9,6 +9,7 @@
 //! call does what is possible by then.
 
 use crate::error::GroupError;
+use crate::fitness::Fitness;
 use crate::group::RaftGroup;
 use crate::leadership_transfer::TransferTarget;
 use crate::limits::{CHANGE_PAUSE_MS, NEWCOMER_LAG_ENTRIES_MAX, PROPOSAL_WAIT_MS_MAX};
@@ -200,7 +201,7 @@ impl RaftGroup {
     /// Transfers leadership to the one of these voters that has most of the log.
     async fn move_leadership(&self, status: &GroupStatus, voters: &BTreeSet<u64>) -> Result<(), GroupError> {
         let refused = |reason: &str| Err(GroupError::Refused { reason: reason.to_owned() });
-        match self.transfer_target(status, |id| voters.contains(&id)).await {
+        match self.transfer_target(status, Fitness::Recovered, |id| voters.contains(&id)).await {
             TransferTarget::Ready(target) => self.transfer_to(target).await,
             TransferTarget::Lagging => refused("the eligible successors must catch up first"),
             TransferTarget::Unavailable if voters.iter().any(|id| status.voters.contains_key(id)) => {

@@ -9,6 +9,7 @@ pub const ABANDONED: &str = "this node was declared lost with recover-quorum, an
 
 const DISK_FULL: &str = "this node's disk is full";
 const LOG_LOST: &str = "this replica has lost part of its write-ahead log";
+const UNFIT: &str = "the node's disk is full or was recently slow, or its network is faulty";
 const UNKNOWN_KIND: &str = "unknown frame kind ";
 
 /// The reason that a peer gives. Senders act on all but [`Self::Other`].
@@ -20,6 +21,8 @@ pub enum Rejection {
     DiskFull,
     /// The replica accepts no request until it is readmitted.
     LogLost,
+    /// The peer is less fit to lead than the sender demands.
+    Unfit,
     /// The peer runs a release that predates the [`Kind`](crate::transport::Kind) with this number.
     UnknownKind(u32),
     Other(String),
@@ -31,6 +34,7 @@ impl fmt::Display for Rejection {
             Self::Abandoned => f.write_str(ABANDONED),
             Self::DiskFull => f.write_str(DISK_FULL),
             Self::LogLost => f.write_str(LOG_LOST),
+            Self::Unfit => f.write_str(UNFIT),
             Self::UnknownKind(kind) => write!(f, "{UNKNOWN_KIND}{kind}"),
             Self::Other(reason) => f.write_str(reason),
         }
@@ -43,6 +47,7 @@ impl From<String> for Rejection {
             ABANDONED => Self::Abandoned,
             DISK_FULL => Self::DiskFull,
             LOG_LOST => Self::LogLost,
+            UNFIT => Self::Unfit,
             other => match other.strip_prefix(UNKNOWN_KIND).and_then(|kind| kind.parse().ok()) {
                 Some(kind) => Self::UnknownKind(kind),
                 None => Self::Other(text),
@@ -62,6 +67,7 @@ mod tests {
             (Rejection::Abandoned, abandoned),
             (Rejection::DiskFull, "this node's disk is full"),
             (Rejection::LogLost, "this replica has lost part of its write-ahead log"),
+            (Rejection::Unfit, "the node's disk is full or was recently slow, or its network is faulty"),
             (Rejection::UnknownKind(12), "unknown frame kind 12"),
             (Rejection::Other("group 17 is not open on node1".to_owned()), "group 17 is not open on node1"),
         ] {

@@ -148,6 +148,6 @@ impl Controller {
         if *to == self.own {
             return Ok(());
         }
-        self.group.transfer_leader(target.raft_id).await.map_err(|error| self.control_error(&error))
+        self.group.surrender_leader(target.raft_id).await.map_err(|error| self.control_error(&error))
     }
 }

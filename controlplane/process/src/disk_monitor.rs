@@ -1,9 +1,11 @@
 //! Watches the free space of the node's disk: makes the node read-only in time, manages the ballast, and keeps the Raft
-//! logs within their budget.
+//! logs within their budget. Its thread also runs the probe that notices a hung disk.
 
 use crate::ballast::Ballast;
+use crate::disk_probe::DiskProbe;
 use phoenixmldb_controller::disk_space::{is_disk_exhausted, is_disk_full, reserve};
 use phoenixmldb_proto::admin::NodeLoad;
+use phoenixmldb_raft::disk_calls::timed;
 use phoenixmldb_raft::host::DiskSpace;
 use phoenixmldb_raft::{Groups, LogBudget, Ticker};
 use phoenixmldb_types::clock::{Clock, SystemClock};
@@ -36,7 +38,7 @@ pub(crate) fn make_room_to_start(folder: &Path) {
 
 /// Adds the size and use of the disk to `load`. Released ballast counts as used.
 pub(crate) fn measure_disk(folder: &Path, load: &mut NodeLoad) {
-    let Ok(stats) = rustix::fs::statvfs(folder) else { return };
+    let Ok(stats) = timed(|| rustix::fs::statvfs(folder)) else { return };
     let disk = DiskSpace { total_bytes: stats.f_blocks * stats.f_frsize, free_bytes: stats.f_bavail * stats.f_frsize };
     let released_bytes = Ballast::of(folder).released_bytes(disk).min(disk.free_bytes);
     load.disk_total_bytes = disk.total_bytes;
@@ -54,12 +56,17 @@ pub(crate) fn start(folder: &Path, groups: &Arc<Groups>) -> io::Result<()> {
     let trim = move |groups| trim_logs(trimmed.clone(), groups, ticker);
     groups.config().runtime.spawn(groups.incidents().supervise("log trimming", Arc::downgrade(groups), trim));
     let groups = Arc::downgrade(groups);
+    let mut probe = DiskProbe::new(folder);
     // Resizing the ballast blocks, and a busy runtime must not delay a measurement.
     std::thread::Builder::new().name("disk-monitor".to_owned()).spawn(move || {
         loop {
             std::thread::sleep(pause);
             let Some(groups) = groups.upgrade() else { return };
             pause = monitor.check(&groups);
+            let log_syncs = groups.log_metrics().sync.count();
+            // A stopping process must not wait for a probe.
+            drop(groups);
+            probe.run(SystemClock.monotonic(), log_syncs);
         }
     })?;
     Ok(())

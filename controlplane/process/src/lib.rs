@@ -22,6 +22,7 @@
 //! | [`security`] | certificates: of the node, of its client port, and the authorities that sign them |
 //! | [`rpc`], [`view`] | the services that every node has, and the cluster as any node can show it |
 //! | `disk_monitor`, `ballast` | watches the free disk space; sets space aside for a full disk |
+//! | `disk_probe` | notices a file system that hangs while the log is idle |
 //! | `saved_files`, [`corruption`] | files that the data directory has lost; corrupt data that the node has found |
 //! | `drills` | recovery drills ask the process for faults |
 //! | [`reporter`], `resources`, `shortages` | what the process puts into its heartbeats; what it uses of its machine, and lacks |
@@ -42,6 +43,7 @@ pub mod corruption;
 pub mod data_dir;
 pub mod descriptors;
 mod disk_monitor;
+mod disk_probe;
 mod drills;
 mod duplicate_check;
 pub mod error;

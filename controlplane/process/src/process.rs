@@ -404,9 +404,13 @@ impl Process {
             generation: phoenixmldb_types::GENERATION,
         };
         let dir = self.dir.clone();
-        let store = move |map: &ClusterMap| {
-            let stored = dir.mark_generation(map.generation).and_then(|()| dir.write("map.json", map));
-            stored.map_err(|error| error.to_string())
+        let store = move |map: Arc<ClusterMap>| {
+            let dir = dir.clone();
+            let write = move || {
+                let stored = dir.mark_generation(map.generation).and_then(|()| dir.write("map.json", &*map));
+                stored.map_err(|error| error.to_string())
+            };
+            tokio::task::spawn_blocking(write).map(|stored| stored.map_err(|error| error.to_string())?).boxed()
         };
         Link::new(LinkConfig {
             client,

@@ -31,6 +31,7 @@ mod wal_watch;
 pub use loss::{is_lost, report_lost};
 
 use bytes::Bytes;
+use phoenixmldb_raft::disk_calls::{self, timed};
 use phoenixmldb_raft::drill_faults::write_delay;
 use phoenixmldb_raft::host::{DiskSpace, memory_share, write_buffer_bytes};
 use phoenixmldb_raft::log_engine::{Done, LogHead, Submission};
@@ -152,12 +153,6 @@ struct Counters {
     bytes: AtomicU64,
     queued: AtomicU64,
     rewrites: AtomicU64,
-    /// When the synced write under way began, in milliseconds of the monotonic clock; 0 if there is none.
-    writing_since_ms: AtomicU64,
-}
-
-fn monotonic_ms() -> u64 {
-    u64::try_from(SystemClock.monotonic().as_millis()).unwrap_or(u64::MAX).max(1)
 }
 
 fn log_key(group: GroupId, index: u64) -> [u8; 12] {
@@ -436,7 +431,6 @@ impl Writer {
         if sync {
             self.synced += 1;
             batch.put_cf(&family(&self.db, META), meta_key(DATABASE, Tag::Synced), self.synced.to_be_bytes());
-            self.counters.writing_since_ms.store(monotonic_ms(), Ordering::Relaxed);
             // Not zero only during a recovery drill.
             std::thread::sleep(write_delay());
         }
@@ -445,7 +439,6 @@ impl Writer {
             if let Some(mark) = self.mark.as_ref().filter(|_| result.is_ok()) {
                 mark.advance(self.synced);
             }
-            self.counters.writing_since_ms.store(0, Ordering::Relaxed);
             self.counters.sync.record(SystemClock.monotonic().saturating_sub(started));
         }
         if let Err(error) = result {
@@ -484,16 +477,18 @@ impl LogEngine for RocksLog {
     fn read_limited(&self, group: GroupId, from: u64, to: u64, bytes: usize) -> io::Result<Vec<(u64, Bytes)>> {
         let first = log_key(group, from);
         let (mut read, mut total) = (Vec::new(), 0);
-        for item in self.db.iterator_cf(&family(&self.db, LOG), IteratorMode::From(&first, Direction::Forward)) {
-            let (key, entry) = item.map_err(io_error)?;
-            let index = index_of(&key)?;
-            if key[..4] != group.0.to_be_bytes() || index >= to || total >= bytes {
-                break;
+        timed(|| {
+            for item in self.db.iterator_cf(&family(&self.db, LOG), IteratorMode::From(&first, Direction::Forward)) {
+                let (key, entry) = item.map_err(io_error)?;
+                let index = index_of(&key)?;
+                if key[..4] != group.0.to_be_bytes() || index >= to || total >= bytes {
+                    break;
+                }
+                total += entry.len();
+                read.push((index, Bytes::from(entry)));
             }
-            total += entry.len();
-            read.push((index, Bytes::from(entry)));
-        }
-        Ok(read)
+            Ok(read)
+        })
     }
 
     fn estimate_bytes(&self, group: GroupId, from: u64, to: u64) -> u64 {
@@ -539,9 +534,8 @@ impl LogEngine for RocksLog {
         self.path.parent().map(Path::to_owned)
     }
 
-    fn writing_for(&self) -> Duration {
-        let since_ms = self.counters.writing_since_ms.load(Ordering::Relaxed);
-        Duration::from_millis(if since_ms == 0 { 0 } else { monotonic_ms().saturating_sub(since_ms) })
+    fn blocked_for(&self) -> Duration {
+        disk_calls::oldest_age()
     }
 
     fn metrics(&self) -> LogMetrics {
@@ -784,6 +778,13 @@ mod tests {
         assert_eq!((metrics.ops_total, metrics.sync.count(), metrics.queued), (2, 1, 0));
         assert!(metrics.bytes_total > 10 && metrics.sync.sum_us > 0);
         assert_eq!(log.spool_folder().unwrap(), folder.path());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_storage_suite_of_openraft_passes() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = RocksLog::open(&folder.path().join("raftdb")).unwrap();
+        phoenixmldb_raft::testing::run_storage_suite(Arc::new(log)).await.unwrap();
     }
 
     #[test]

@@ -8,6 +8,7 @@
 //! double the latency of writes. It is therefore exact after a crash of the process, and up to [`SYNC_INTERVAL`] old after
 //! a power failure.
 
+use phoenixmldb_raft::disk_calls::timed;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -74,7 +75,7 @@ impl SyncMark {
         std::thread::Builder::new().name("raft-mark".to_owned()).spawn(move || {
             for () in changes {
                 // An older mark detects less, but is never wrong. A failing disk is reported by the log itself.
-                drop(synced.sync_data());
+                drop(timed(|| synced.sync_data()));
                 std::thread::sleep(SYNC_INTERVAL);
             }
         })?;

@@ -41,7 +41,9 @@ struct Disk {
     broke_at: Option<Instant>,
     sync_ms: (u64, u64),
     /// While this is set, no sync ends.
-    hangs_since: Option<Instant>,
+    is_hanging: bool,
+    /// The disk begins to hang with the next write that needs no sync and has no other before it.
+    hangs_in_unsynced_write: bool,
     dice: Dice,
     /// What was written since the last call of [`SimLog::journal`]. `None` before the first call.
     journal: Option<Vec<SimWrite>>,
@@ -62,7 +64,8 @@ impl SimLog {
             failed,
             broke_at,
             sync_ms,
-            hangs_since: None,
+            is_hanging: false,
+            hangs_in_unsynced_write: false,
             dice,
             journal,
         };
@@ -94,8 +97,19 @@ impl SimLog {
 
     /// Stops or resumes all syncs, as with a network volume that has lost its server.
     pub fn set_hanging(&self, hangs: bool) {
-        self.disk.lock().hangs_since = hangs.then(Instant::now);
+        let mut disk = self.disk.lock();
+        (disk.is_hanging, disk.hangs_in_unsynced_write) = (hangs, false);
         self.work.notify_one();
+    }
+
+    /// As [`SimLog::set_hanging`], but the first write that blocks is one that needs no sync, as on a frozen file system.
+    pub fn hang_in_unsynced_write(&self) {
+        self.disk.lock().hangs_in_unsynced_write = true;
+    }
+
+    #[must_use]
+    pub fn is_hanging(&self) -> bool {
+        self.disk.lock().is_hanging
     }
 
     /// The index up to which each log is purged on the disk. Logs that are not purged are left out.
@@ -259,7 +273,7 @@ async fn sync_for_ever(disk: Weak<Mutex<Disk>>, work: Arc<Notify>) {
         };
         tokio::time::sleep(Duration::from_millis(delay)).await;
         let Some(disk) = disk.upgrade() else { return };
-        if disk.lock().hangs_since.is_some() {
+        if disk.lock().is_hanging {
             continue;
         }
         let mut synced = Vec::new();
@@ -287,11 +301,6 @@ impl LogEngine for SimLog {
         self.disk.lock().volatile.read(group, from, to)
     }
 
-    fn writing_for(&self) -> Duration {
-        let disk = self.disk.lock();
-        disk.hangs_since.filter(|_| !disk.unsynced.is_empty()).map_or(Duration::ZERO, |since| since.elapsed())
-    }
-
     fn submit(&self, group: GroupId, op: LogOp, done: Done) {
         let mut disk = self.disk.lock();
         let refused = match disk.powered {
@@ -306,6 +315,9 @@ impl LogEngine for SimLog {
             }
             drop(disk);
             return done(Err(error));
+        }
+        if disk.hangs_in_unsynced_write && !op.must_sync() && disk.unsynced.is_empty() {
+            disk.is_hanging = true;
         }
         disk.note(group, &op);
         disk.volatile.carry_out(group, op.clone());

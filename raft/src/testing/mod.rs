@@ -10,9 +10,11 @@
 
 mod disk;
 mod network;
+mod storage_suite;
 
 pub use disk::{SimImage, SimLog, SimWrite};
 pub use network::{SimNetwork, Weather};
+pub use storage_suite::run_storage_suite;
 
 use crate::group::RaftGroup;
 use crate::type_config::LogId;

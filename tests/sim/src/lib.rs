@@ -15,7 +15,7 @@
 //! | [`clients`] | what clients do, and how their answers are checked |
 //! | [`api`] | their calls to the public services |
 //! | `lockstep` | runs the threads of queries in a reproducible order |
-//! | [`nemesis`] | the faults |
+//! | [`nemesis`], `hung_disks` | the faults |
 //! | `members` | moves replicas at random, in runs without a control plane |
 //! | `indexes` | rebuilds an index while clients write and use it |
 //! | `operator` | removes, drains and rebuilds nodes, in runs with a control plane |
@@ -34,6 +34,7 @@ pub mod api;
 pub mod clients;
 pub mod disasters;
 pub mod history;
+mod hung_disks;
 mod indexes;
 pub mod invariants;
 mod lockstep;

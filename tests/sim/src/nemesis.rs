@@ -1,8 +1,9 @@
 //! Faults of nodes, networks, disks and clocks, drawn from the seed. Nodes lose power or are paused, links are cut, messages are
-//! late, lost or repeated, disks are slow, full, lost or older copies of themselves, logs are lost or applied
+//! late, lost or repeated, disks are slow, hung, full, lost or older copies of themselves, logs are lost or applied
 //! slowly, and clocks jump. Replicas move at the same time.
 
 use crate::history::History;
+use crate::hung_disks::{end_stalls, stall_disks};
 use crate::world::{DiskCopy, Node, World};
 use phoenixmldb_raft::testing::{Dice, Weather};
 use std::collections::BTreeMap;
@@ -43,6 +44,7 @@ pub async fn disturb(world: &Arc<World>, history: &History, interventions: u64) 
         change_weather(world, history, &mut dice);
         faults += 1;
     }
+    let stalling = tokio::spawn(stall_disks(world.clone()));
     for nth in 0..interventions {
         if nth == interventions / 2 {
             world.finish_upgrade();
@@ -51,6 +53,8 @@ pub async fn disturb(world: &Arc<World>, history: &History, interventions: u64) 
         let at = world.any_place(&mut dice);
         faults += u64::from(intervene(world, history, &mut dice, &mut copies, at).await);
     }
+    stalling.abort();
+    end_stalls(world);
     world.finish_upgrade();
     world.network.heal();
     world.network.set_weather(Weather::default());

@@ -25,10 +25,16 @@ fn successors(status: &GroupStatus, own: u64, preferred: Option<u64>, maintained
     others
 }
 
-/// Lets one of these voters take over. A refusal has delayed no write, so that the next one is asked.
+/// Lets one of these voters take over. A refusal has delayed no write, so that the next one is asked. Those that
+/// have had a fault recently come last.
 async fn hand_over(group: &RaftGroup, successors: &[u64]) {
-    for successor in successors {
-        match group.transfer_leader(*successor).await {
+    let attempts = [false, true].map(|is_last_resort| successors.iter().map(move |id| (*id, is_last_resort)));
+    for (successor, is_last_resort) in Vec::from_iter(attempts.into_iter().flatten()) {
+        let transferred = match is_last_resort {
+            true => group.surrender_leader(successor).await,
+            false => group.transfer_leader(successor).await,
+        };
+        match transferred {
             Ok(()) => return,
             Err(GroupError::Refused { reason }) => {
                 tracing::debug!(group = %group.id(), reason, "another replica declined the leadership transfer");

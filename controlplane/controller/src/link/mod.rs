@@ -3,6 +3,7 @@
 //! | file | what |
 //! |---|---|
 //! | `node_link` | registers the node, follows the cluster map and sends heartbeats |
+//! | `map_keeper` | stores and publishes the cluster map |
 //! | `reporter` | what the link needs from its process, and what it tells it |
 //! | `client`, `admin_calls` | finds the control leader, and calls it |
 //! | `own_controller` | starts and stops the node's controller as the map says |
@@ -14,6 +15,7 @@
 mod admin_calls;
 mod client;
 mod hand_over;
+mod map_keeper;
 mod node_link;
 mod own_controller;
 mod raft_settings;
@@ -22,7 +24,8 @@ mod recovery;
 mod reporter;
 
 pub use client::{ClientConfig, ControlClient, unavailable};
-pub use node_link::{Link, LinkConfig, MapStore};
+pub use map_keeper::MapStore;
+pub use node_link::{Link, LinkConfig};
 pub use own_controller::{OwnController, votes};
 pub use raft_settings::{follow_settings, tuning};
 pub use reporter::{Incoming, NodeReport, RUNS_AT, Registration, Reporter};

@@ -3,21 +3,18 @@
 
 use super::client::{ControlClient, decode_map};
 use super::hand_over::{Maintained, hand_over_in_maintenance};
+use super::map_keeper::{MapKeeper, MapStore};
 use super::reporter::{Incoming, NodeReport, RUNS_AT, Registration, Reporter};
 use crate::heartbeats::election_report;
-use crate::limits::{CALL_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS, LAST_HEARTBEAT_MS_MAX};
+use crate::limits::{CALL_TIMEOUT_MS, DOWN_AFTER_MS, HEARTBEAT_INTERVAL_MS, LAST_HEARTBEAT_MS_MAX};
 use parking_lot::Mutex;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest, Incident, LinkFault, NodeDescription};
 use phoenixmldb_raft::{ABANDONED, Addresses, Groups, Role};
-use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ClusterMap, Code, ControlRequest, ControlResponse, MapNode, RaftId, boxed};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
-
-/// Makes a map durable, or says why it cannot.
-pub type MapStore = Arc<dyn Fn(&ClusterMap) -> Result<(), String> + Send + Sync>;
 
 pub struct LinkConfig {
     pub client: ControlClient,
@@ -38,31 +35,15 @@ pub struct Link {
     client: Arc<ControlClient>,
     node: NodeDescription,
     can_vote: bool,
-    map: Arc<watch::Sender<Option<Arc<ClusterMap>>>>,
-    store: MapStore,
-    addresses: Addresses,
+    maps: Arc<MapKeeper>,
     /// The nodes in maintenance, as the control leader last said. After a start nobody is, until the first heartbeat.
     maintained: Arc<watch::Sender<Maintained>>,
-    /// Locked while a map is accepted, so that an older one never replaces a newer one on the disk. Holds the version
-    /// of the newest map received, including one that could not be stored.
-    accepting: Arc<Mutex<u64>>,
     has_lost_map: bool,
     incoming: Arc<watch::Sender<Incoming>>,
     /// The heartbeat that was sent last.
     sent: Arc<Mutex<Option<HeartbeatRequest>>>,
     /// Ends the pause before the next heartbeat or registration.
     news: Arc<Notify>,
-}
-
-/// Gives the addresses of a newer map to Raft. Unchanged ones are left out, because a greeting may have brought a newer
-/// address since.
-fn redirect(addresses: &Addresses, known: Option<&ClusterMap>, newer: &ClusterMap) {
-    for node in &newer.nodes {
-        let before = known.and_then(|known| known.node(&node.name));
-        if before.is_none_or(|before| (before.raft_id, &before.peer_address) != (node.raft_id, &node.peer_address)) {
-            addresses.learn(node.raft_id.0, &node.peer_address);
-        }
-    }
 }
 
 /// Whether only an operator can help a node that is refused like this.
@@ -74,23 +55,17 @@ impl Link {
     #[must_use]
     pub fn new(config: LinkConfig) -> Self {
         let LinkConfig { client, node, can_vote, stored_map, has_lost_map, store, addresses } = config;
-        if let Some(map) = &stored_map {
-            client.update(map);
-            redirect(&addresses, None, map);
-        }
+        let (client, news) = (Arc::new(client), Arc::<Notify>::default());
         Self {
-            client: Arc::new(client),
+            maps: MapKeeper::new(RaftId(node.raft_id), stored_map, store, client.clone(), addresses, news.clone()),
+            client,
             node,
             can_vote,
-            map: Arc::new(watch::Sender::new(stored_map.map(Arc::new))),
-            store,
-            addresses,
             maintained: Arc::default(),
-            accepting: Arc::default(),
             has_lost_map,
             incoming: Arc::default(),
             sent: Arc::default(),
-            news: Arc::default(),
+            news,
         }
     }
 
@@ -103,7 +78,7 @@ impl Link {
     /// The latest cluster map that this node knows.
     #[must_use]
     pub fn map(&self) -> watch::Receiver<Option<Arc<ClusterMap>>> {
-        self.map.subscribe()
+        self.maps.subscribe()
     }
 
     #[must_use]
@@ -124,56 +99,10 @@ impl Link {
         }
     }
 
-    /// Accepts a map if it is newer than the known one: first stores it, then publishes it.
-    fn accept_map(&self, map: ClusterMap) {
-        // Following it would delete replicas that may hold the only copy of the last writes. The node stops instead.
-        if map.shards.abandoned.contains(&RaftId(self.node.raft_id)) {
-            return;
-        }
-        let mut newest_version = self.accepting.lock();
-        let known = self.map.borrow().clone();
-        if known.as_ref().is_some_and(|known| map.overlooks(known)) {
-            static REPORTED: std::sync::Once = std::sync::Once::new();
-            REPORTED.call_once(|| {
-                tracing::error!(
-                    "the control group was recovered without this node, which has a newer cluster map and keeps its \
-                     replicas; save them with backup --stale through this node, then empty its data directory"
-                );
-            });
-            return;
-        }
-        let is_old = !map.is_newer_than(known.as_deref()) || map.version < *newest_version;
-        if is_old && !planted::on(Bug::AcceptOlderMap) {
-            return;
-        }
-        *newest_version = map.version;
-        if let Err(error) = (self.store)(&map)
-            && !planted::on(Bug::UseUnstoredMap)
-        {
-            // Without it on the disk, this node would have an older map after a restart, and delete copies that it got
-            // since. The next heartbeat fetches the map again.
-            tracing::warn!(%error, "cannot store the cluster map; continuing with the current map");
-            // Revoked credentials and certificates must stop working even on a full disk.
-            if let Some(known) = known.filter(|known| known.access != map.access || known.security != map.security) {
-                let (access, security) = (map.access.clone(), map.security.clone());
-                self.map.send_replace(Some(Arc::new(ClusterMap { access, security, ..ClusterMap::clone(&known) })));
-            }
-            return;
-        }
-        self.client.update(&map);
-        redirect(&self.addresses, known.as_deref(), &map);
-        // Such a change returns to its caller only when every node has confirmed it.
-        let is_awaited = known.is_some_and(|known| known.access != map.access || known.security != map.security);
-        self.map.send_replace(Some(Arc::new(map)));
-        if is_awaited {
-            self.report_now();
-        }
-    }
-
     /// Registers the node, and accepts the latest map.
     #[boxed]
     pub async fn register(&self) -> Result<(), PublicError> {
-        self.accept_map(self.client.register(&self.node).await?);
+        self.maps.accept(self.client.register(&self.node).await?).await;
         Ok(())
     }
 
@@ -182,12 +111,13 @@ impl Link {
     pub async fn fetch_map(&self) -> Result<(), PublicError> {
         let map = self.client.register(&self.node).await?;
         let version = map.version;
-        self.accept_map(map);
-        if self.map.borrow().as_ref().is_some_and(|known| known.version >= version) {
+        drop(tokio::time::timeout(Duration::from_millis(DOWN_AFTER_MS), self.maps.accept(map)).await);
+        if self.maps.current().is_some_and(|known| known.version >= version) {
             return Ok(());
         }
         let message = format!("{} cannot store the latest cluster map", self.node.name);
-        Err(PublicError::new(Code::ReadOnly, message).help("free disk space on that node"))
+        Err(PublicError::new(Code::ReadOnly, message)
+            .help("check whether the disk of that node is full or not responding"))
     }
 
     /// Has the control leader carry out a request, and fetches the map with its effect.
@@ -212,11 +142,13 @@ impl Link {
         if !registered && !self.has_lost_map {
             self.fetch_map_without_leader().await;
         }
+        self.maps.settled().await;
         reporter.map_checked();
         // A node that has a map serves from it, and registers later, together with its heartbeats.
-        while !registered && self.map.borrow().is_none() {
+        while !registered && self.maps.current().is_none() {
             self.pause_until(tokio::time::Instant::now() + Duration::from_millis(HEARTBEAT_INTERVAL_MS)).await;
             registered = self.try_to_register(&groups, &mut *reporter).await;
+            self.maps.settled().await;
         }
         tokio::join!(
             self.watch_map(),
@@ -235,9 +167,9 @@ impl Link {
     }
 
     /// Registers, and returns whether that has worked. If another process has the identity of this one, the groups of
-    /// this process stop.
+    /// this process stop. Does not wait for the map to be stored.
     async fn try_to_register(&self, groups: &Groups, reporter: &mut dyn Reporter) -> bool {
-        let Err(error) = self.register().await else {
+        let Err(error) = self.client.register(&self.node).await.map(|map| self.maps.offer(map)) else {
             reporter.registered(Registration::Accepted);
             return true;
         };
@@ -263,7 +195,7 @@ impl Link {
         let addresses = self.client.addresses();
         let fetches = addresses.iter().map(|address| self.client.map_at(address));
         for map in futures::future::join_all(fetches).await.into_iter().flatten() {
-            self.accept_map(map);
+            self.maps.accept(map).await;
         }
     }
 
@@ -271,11 +203,11 @@ impl Link {
     async fn watch_map(&self) {
         loop {
             for address in self.client.addresses() {
-                let known = self.map.borrow().as_ref().map_or(0, |map| map.version);
+                let known = self.maps.current().map_or(0, |map| map.version);
                 let Ok(mut stream) = self.client.watch(&address, known).await else { continue };
                 while let Ok(Some(message)) = stream.message().await {
                     match decode_map(&message.map) {
-                        Ok(map) => self.accept_map(map),
+                        Ok(map) => self.maps.offer(map),
                         Err(error) => tracing::warn!(%error, %address, "cannot decode a cluster map"),
                     }
                 }
@@ -289,7 +221,7 @@ impl Link {
         let round_trips = groups.round_trips().into_iter();
         let progress = groups.progress();
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        let incidents = groups.incidents().recent().into_iter();
+        let incidents = groups.exclusion_notice().into_iter().chain(groups.incidents().recent());
         HeartbeatRequest {
             node: self.node.name.clone(),
             raft_id: self.node.raft_id,
@@ -317,7 +249,7 @@ impl Link {
         loop {
             self.pause_until(due).await;
             due = groups.ticker().next(HEARTBEAT_INTERVAL_MS);
-            let map = self.map.borrow().clone();
+            let map = self.maps.current();
             let request = self.heartbeat(groups, map.as_deref(), reporter);
             let known = request.map_version;
             // If the map has another address for this identity, the control leader took another process for this node. If the
@@ -379,65 +311,5 @@ fn report(group: &phoenixmldb_raft::RaftGroup, known: Option<GroupReport>) -> Gr
         voters: if leads { status.agreed_voters.into_iter().collect() } else { Vec::new() },
         election: group.election().filter(|_| leads).map(|election| election_report(&election)),
         ..known.unwrap_or_default()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::link::client::tests::client;
-    use phoenixmldb_types::shard_map::ShardMap;
-    use phoenixmldb_types::{ClusterId, Settings};
-
-    fn map(version: u64) -> ClusterMap {
-        ClusterMap {
-            cluster_id: ClusterId::parse("c").unwrap(),
-            incarnation: "i".to_owned(),
-            version,
-            shards: ShardMap::default(),
-            nodes: Vec::new(),
-            containers: Vec::new(),
-            next_container: 1,
-            removed: [].into(),
-            settings: Settings::default(),
-            security: Default::default(),
-            access: Arc::default(),
-            restores: Default::default(),
-            deleted: Default::default(),
-            generation: phoenixmldb_types::GENERATION,
-        }
-    }
-
-    fn link(store: MapStore) -> Link {
-        Link::new(LinkConfig {
-            client: client(&[], &[]),
-            node: NodeDescription::default(),
-            can_vote: false,
-            stored_map: Some(map(2)),
-            has_lost_map: false,
-            store,
-            addresses: Addresses::default(),
-        })
-    }
-
-    #[test]
-    fn access_rules_apply_even_if_the_map_cannot_be_stored() {
-        let link = link(Arc::new(|_| Err("the disk is full".to_owned())));
-        let access = Arc::new(phoenixmldb_types::Access { requires_login: true, ..Default::default() });
-        link.accept_map(ClusterMap { access, ..map(4) });
-        link.accept_map(map(3));
-        let published = link.map().borrow().clone().unwrap();
-        assert_eq!((published.version, published.access.requires_login), (2, true));
-    }
-
-    #[test]
-    fn only_newer_maps_are_accepted_and_stored() {
-        let (stored, versions) = std::sync::mpsc::channel();
-        let link = link(Arc::new(move |map| stored.send(map.version).map_err(|error| error.to_string())));
-        for (version, known) in [(1, 2), (3, 3), (2, 3)] {
-            link.accept_map(map(version));
-            assert_eq!(link.map().borrow().as_ref().unwrap().version, known);
-        }
-        assert_eq!(Vec::from_iter(versions.try_iter()), [3]);
     }
 }

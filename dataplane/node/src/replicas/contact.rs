@@ -66,11 +66,11 @@ impl Replicas {
         self.map().is_some_and(|map| map.node(node).is_some_and(|node| self.groups.answers_probes(node.raft_id.0)))
     }
 
-    /// Otherwise the first request for each shard would wait for a slow node, only to learn that it no longer leads.
+    /// Otherwise the first request for each shard would wait for a node that is down or slow, before it asks another replica.
     pub(super) fn route_around_demoted_nodes(&self, map: &ClusterMap) {
         let Ok(coordinator) = self.coordinator() else { return };
-        let demoted = self.groups.demoted_peers();
-        for node in map.nodes.iter().filter(|node| demoted.contains(&node.raft_id.0)) {
+        let avoided = self.groups.peers_to_avoid(map.nodes.iter().map(|node| node.raft_id.0));
+        for node in map.nodes.iter().filter(|node| avoided.contains(&node.raft_id.0)) {
             coordinator.router().record_silence(&node.name);
         }
     }

@@ -62,6 +62,19 @@ pub(super) async fn a_replayed_log_is_kept_until_the_state_is_flushed(world: Arc
     world.crash(0).await;
 }
 
+pub(super) async fn a_disk_that_hangs_in_an_unsynced_write_is_noticed(world: Arc<World>) {
+    let name = store_on(&world, ShardId(0)).await;
+    let disk = &world.nodes[0].log;
+    disk.hang_in_unsynced_write();
+    eventually(|| std::future::ready(disk.is_hanging().then_some(()))).await;
+    // The followers commit this without the leader's disk.
+    coordinator(&world, 5).put_document(put(CONTAINER, &name, "<b/>", true), LIMIT).await.unwrap();
+    sleep(Duration::from_millis(phoenixmldb_raft::limits::UNREADY_DISK_STALL_MS)).await;
+    let leader = replica(&world, 2, ShardId(0)).leader().map(|leader| leader.raft_id);
+    assert!(matches!(leader, Some(2 | 3)), "shard 0 is led by {leader:?}");
+    assert_eq!(world.running(0).unwrap().groups.reason_not_to_serve(), Some("the disk is not responding"));
+}
+
 pub(super) async fn a_follower_that_cannot_append_stops(world: Arc<World>) {
     // Node 5 has no other replica, whose votes or snapshots could stop it for another reason.
     let name = store_on(&world, ShardId(2)).await;

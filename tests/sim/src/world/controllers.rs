@@ -6,6 +6,7 @@
 use super::config::{CONTROLLERS, cluster_id, node_name};
 use super::peer_port::{Caller, SimDialer};
 use super::{ClusterConfig, Node, World};
+use futures::FutureExt;
 use parking_lot::Mutex;
 use phoenixmldb_controller::link::{
     ClientConfig, ControlClient, Link, LinkConfig, NodeReport, OwnController, Registration, Reporter, votes,
@@ -26,12 +27,16 @@ use phoenixmldb_types::{CallId, ClusterMap, Code, GroupId, RaftId};
 use prost::Message;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 use std::{fmt, io};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::Status;
 
 const NO_ROOM: &str = "the disk has no room or no power";
+
+/// Time between two looks at a disk that hangs, in milliseconds.
+const HUNG_DISK_POLL_MS: u64 = 50;
 
 /// The state of a controller, on the same disk as the log.
 pub(super) struct SimStateFile {
@@ -195,13 +200,7 @@ impl ControlRole {
         let controller = OwnController::open(config, is_voter).await?;
         let boot_id = world.boots.fetch_add(1, Ordering::Relaxed) + 1;
         let weak = Arc::downgrade(world);
-        let store = move |map: &ClusterMap| {
-            let world = weak.upgrade().filter(|world| world.nodes[at].log.is_writable() && !*has_ended.borrow());
-            let world = world.filter(|world| !world.nodes[at].keeps_its_map.load(Ordering::Relaxed)).ok_or(NO_ROOM)?;
-            world.adopt_map(map.clone());
-            world.nodes[at].map.send_replace(Some(Arc::new(map.clone())));
-            Ok(())
-        };
+        let store = move |map| store_map(weak.clone(), at, has_ended.clone(), map).boxed();
         let link = Link::new(LinkConfig {
             client: client(dialer, world.config, node.id, boot_id),
             node: NodeDescription {
@@ -221,6 +220,22 @@ impl ControlRole {
     pub(super) fn service(&self, disk: u64) -> ControlRpc {
         ControlRpc::new(Arc::new(SimIdentities { disk }), self.controller.clone(), self.link.clone())
     }
+}
+
+async fn store_map(
+    world: Weak<World>,
+    at: usize,
+    has_ended: watch::Receiver<bool>,
+    map: Arc<ClusterMap>,
+) -> Result<(), String> {
+    while world.upgrade().is_some_and(|world| world.nodes[at].log.is_hanging()) {
+        tokio::time::sleep(Duration::from_millis(HUNG_DISK_POLL_MS)).await;
+    }
+    let world = world.upgrade().filter(|world| world.nodes[at].log.is_writable() && !*has_ended.borrow());
+    let world = world.filter(|world| !world.nodes[at].keeps_its_map.load(Ordering::Relaxed)).ok_or(NO_ROOM)?;
+    world.adopt_map(ClusterMap::clone(&map));
+    world.nodes[at].map.send_replace(Some(map));
+    Ok(())
 }
 
 fn description(node: &Node, boot_id: u64, controller: bool) -> NodeDescription {
