@@ -13,9 +13,9 @@ use phoenixmldb_proto::admin::PostponeRebuildRequest;
 use phoenixmldb_proto::v1::backup_service_client::BackupServiceClient;
 use phoenixmldb_proto::v1::restore_service_client::RestoreServiceClient;
 use phoenixmldb_proto::v1::{
-    CheckDirectoryRequest, CheckDirectoryResponse, DigestContainerRequest, EndRestoreRequest, EndRestoreResponse,
-    GetAgeCutoffRequest, PinSnapshotRequest, RepairDirectoryRequest, RepairDirectoryResponse, RestoreReplicaRequest,
-    RunVolumeTaskRequest, RunVolumeTaskResponse, StageBackupRequest,
+    BackupReport, CheckDirectoryRequest, CheckDirectoryResponse, DigestContainerRequest, EndRestoreRequest,
+    EndRestoreResponse, GetAgeCutoffRequest, PinSnapshotRequest, RepairDirectoryRequest, RepairDirectoryResponse,
+    RestoreReplicaRequest, RunVolumeTaskRequest, RunVolumeTaskResponse, StageBackupRequest,
 };
 use phoenixmldb_types::Code;
 use std::time::Duration;
@@ -145,7 +145,16 @@ impl Client {
     /// 30 seconds for as long as they are needed. A shard ignores pins while one of its disks is full.
     pub async fn pin_snapshot(&self, timestamp: u64) -> Result<(), ClientError> {
         self.run(None, |channel| {
-            let request = self.request(PinSnapshotRequest { timestamp });
+            let request = self.request(PinSnapshotRequest { timestamp, backup: None });
+            async move { restore_client(channel).pin_snapshot(request).await.map(drop) }
+        })
+        .await
+    }
+
+    /// Shows a backup in the list of operations for the next 15 seconds.
+    pub async fn report_backup(&self, report: BackupReport) -> Result<(), ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(PinSnapshotRequest { timestamp: 0, backup: Some(report.clone()) });
             async move { restore_client(channel).pin_snapshot(request).await.map(drop) }
         })
         .await

@@ -215,6 +215,16 @@ groups:
           summary: 'no backup has been taken for {{ $value | humanizeDuration }}'
           description: 'The nightly backup is missing. Check the log of the backup job, and see `phoenixmldb-cluster backup --help`.'
 
+      # Shards keep versions for 20 minutes anyway. 6 hours is the limit of the packaged backup jobs.
+      - alert: PhoenixmlDbSnapshotPinned
+        expr: max by (cluster) (phoenixmldb_pinned_snapshot_age_seconds) > 1200
+        for: 6h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'a snapshot from {{ $value | humanizeDuration }} ago is pinned'
+          description: 'Replaced and deleted versions keep their disk space while a backup runs. Run `phoenixmldb-cluster ops ls` to see who has started it.'
+
       # 20 days matches the warning in the server log; 0 means that there is no certificate. 15 minutes allows a joining
       # node to replace its first certificate, which is valid for one day.
       - alert: PhoenixmlDbCertificateExpiring

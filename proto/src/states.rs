@@ -112,6 +112,7 @@ spelled! {
         Split = "split",
         Erase = "erase",
         Migrate = "migrate",
+        Backup = "backup",
     }
 }
 

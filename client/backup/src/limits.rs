@@ -62,5 +62,18 @@ pub const KEY_FILE_BYTES_MAX: u64 = 1 << 20;
 /// Most attempts at one volume, in attempts: enough for a rolling restart, in which several nodes give it up in turn.
 pub const VOLUME_ATTEMPTS_MAX: u32 = 5;
 
+/// Storage failures and stalls in a row after which a node gets no more tasks, in failures: a single one may be chance.
+pub const NODE_FAILURES_MAX: u32 = 2;
+
+/// Time without progress after which a task is given up, in timeouts. Another node repeats it after the first, but slow storage
+/// gets longer, in case no other node does better.
+pub const STALL_TIMEOUTS_MAX: u32 = 3;
+
+/// Data after which a file is synced, in bytes: one sync of a whole volume could take long enough to look like a stall.
+pub const UNSYNCED_BYTES_MAX: u64 = 64 << 20;
+
+/// Age at which unfinished files count as abandoned where no lock can tell, in milliseconds: longer than a backup takes.
+pub const ABANDONED_AFTER_MS: u64 = 24 * 3_600_000;
+
 /// For how long a node gets no task after it has failed or turned one away, in milliseconds: the others go first.
 pub const NODE_REST_MS: u64 = 1_000;

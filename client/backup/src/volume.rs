@@ -70,11 +70,25 @@ pub(crate) fn run_of(file: &str) -> Option<&str> {
     file.split_once('-').map(|(run, _)| run).filter(|run| is_plain && is_run(run))
 }
 
+/// Whether these volumes stem from the run.
+pub(crate) fn has_written(run: &str, volumes: &[Volume]) -> bool {
+    volumes.iter().any(|volume| run_of(&volume.file) == Some(run))
+}
+
+/// Whether both the command and the nodes use a file: a plan, a volume or its receipt.
+pub(crate) fn is_shared_with_nodes(path: &Path) -> bool {
+    let file = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    parse_plan(file).is_some() || is_in_folder(path) && run_of(file).is_some()
+}
+
+fn is_in_folder(path: &Path) -> bool {
+    path.parent().and_then(Path::extension).is_some_and(|extension| extension == "volumes")
+}
+
 /// Whether a path has the form of a volume's. The name of its run is random, so only those who know the backup can name one.
 pub(crate) fn is_volume(path: &Path) -> bool {
-    let is_in_folder = path.parent().and_then(Path::extension).is_some_and(|extension| extension == "volumes");
     let file = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    is_in_folder && run_of(file).is_some() && file.trim_end_matches(ENCRYPTED).ends_with(".tar")
+    is_in_folder(path) && run_of(file).is_some() && file.trim_end_matches(ENCRYPTED).ends_with(".tar")
 }
 
 /// The archive and the run in the name of a plan.

@@ -147,8 +147,8 @@ impl Task {
         match paths.first() {
             Some(path) if !storage.is_file(path).map_err(on_node)? => {
                 let why = format!("{} does not exist on this node, or it may not read it", path.display());
-                let next = "mount the directory at the same path on all nodes, and run the command as their user; \
-                            for a bucket, give them the same AWS_ENDPOINT_URL";
+                let next = "mount the directory at the same path on all nodes, and run the command as their user, or give the \
+                            directory mode 2770 and a group of both users; for a bucket, give them the same AWS_ENDPOINT_URL";
                 Err(JobError::new(Cause::Refused, why).next(next))
             }
             Some(_) | None => Ok(()),

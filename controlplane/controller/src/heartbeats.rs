@@ -7,6 +7,7 @@ use crate::request_rates::RequestRates;
 use phoenixmldb_proto::admin::{NodeLoad, RefusedCall};
 use phoenixmldb_proto::internal::{ElectionReport, GroupReport, Incident, LinkFault};
 use phoenixmldb_proto::states::NodeStatus;
+use phoenixmldb_proto::v1::BackupReport;
 use phoenixmldb_raft::Election;
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::Network;
@@ -67,6 +68,8 @@ pub struct Heartbeat {
     /// The peers that another node reaches, but this one has just failed to.
     pub missed_peers: BTreeMap<RaftId, LinkFault>,
     pub incidents: Vec<Incident>,
+    /// The backups that have lately reported to the node.
+    pub backups: Vec<BackupReport>,
     /// The node's copies, by group.
     pub groups: BTreeMap<u32, GroupReport>,
 }
@@ -104,6 +107,10 @@ impl Heartbeat {
         self.incidents.truncate(NOTES_MAX);
         for Incident { what, next } in &mut self.incidents {
             [what, next].into_iter().for_each(|text| shorten(text, NOTE_BYTES_MAX));
+        }
+        self.backups.truncate(NOTES_MAX);
+        for BackupReport { holder, stalled_node, .. } in &mut self.backups {
+            [holder, stalled_node].into_iter().for_each(|text| shorten(text, NOTE_BYTES_MAX));
         }
         self.refusals.truncate(NOTES_MAX);
         for RefusedCall { node, user, address, call, code, .. } in &mut self.refusals {

@@ -27,6 +27,7 @@
 //! | `timestamps` | asks the timestamp oracle for the present |
 //! | `quorum_loss` | whether and from which controller the control group may restart without its majority; pure |
 //! | `upgrade`, `generation` | whether an upgrade is complete or held, pure; and how the generation is raised |
+//! | `backups` | the running backups, from what their commands report to the nodes; pure |
 //! | `migrations` | how far the nodes are with rebuilding outdated data after an upgrade; pure |
 //! | `security`, `security_view` | operators close the cluster, or open it again; what nodes tell of certificates and callers, pure |
 //! | `maintenance` | operators take nodes out of service for a while |
@@ -52,6 +53,7 @@
 pub mod absentees;
 mod access;
 mod backlogs;
+mod backups;
 mod balancing;
 mod capacity;
 mod change_settings;

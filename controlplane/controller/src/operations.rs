@@ -4,6 +4,7 @@
 //! same ones. The reasons are those of the code that acts: `copies.rs`, `balancing.rs`, `votes.rs`, and the answers of groups
 //! that did not change (`stalls.rs`).
 
+use crate::backups;
 use crate::balancing::{Balance, Standstill};
 use crate::copies::{PlacedGroup, Planner};
 use crate::event_text::{self, EventKind};
@@ -53,6 +54,7 @@ pub(crate) fn operations(known: &Operations<'_>) -> Vec<OperationView> {
         .chain(indexes)
         .chain(migrations::view(known.state, known.heartbeats).map(|(operation, steps)| with_steps(operation, steps)))
         .chain(view.erasure())
+        .chain(backups::views(known.state, known.heartbeats, known.now))
         .collect()
 }
 

@@ -10,6 +10,7 @@ use crate::shortages::Shortages;
 use phoenixmldb_controller::link::{NodeReport, Registration, Reporter};
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest};
+use phoenixmldb_proto::v1::BackupReport;
 use phoenixmldb_raft::{Groups, encryption};
 use phoenixmldb_types::{ClusterMap, Code, GENERATION, GroupId};
 use prost::Message;
@@ -27,6 +28,7 @@ pub struct DataReport {
     pub repair: RepairReport,
     /// How often the system has refused to start a thread.
     pub failed_thread_starts: u64,
+    pub backups: Vec<BackupReport>,
 }
 
 /// What the scrub has found, and what it does about corruption.
@@ -95,7 +97,7 @@ impl ProcessReporter {
 
 impl Reporter for ProcessReporter {
     fn report(&mut self, map: Option<&ClusterMap>) -> NodeReport {
-        let DataReport { mut load, groups, corruption: found, repair, failed_thread_starts } = (self.load)();
+        let DataReport { mut load, groups, corruption: found, repair, failed_thread_starts, backups } = (self.load)();
         self.shortages.check(&self.groups, map, failed_thread_starts);
         if repair.replacements != self.last.replacements {
             self.corruption.forget_replaced();
@@ -129,6 +131,7 @@ impl Reporter for ProcessReporter {
             anonymous_clients: callers.anonymous.recent(now_ms),
             proposed_hosts: self.proposed_hosts.report(map),
             refusals: callers.refusals(now_ms).iter().map(|refused| refused.encode_to_vec().into()).collect(),
+            backups: backups.iter().map(|backup| backup.encode_to_vec().into()).collect(),
             plain_peers: u32::try_from(encryption::plain_peers()).unwrap_or(u32::MAX),
             load: load.encode_to_vec().into(),
             notes,

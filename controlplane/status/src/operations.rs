@@ -16,6 +16,8 @@ pub fn progress(operation: &OperationView) -> String {
         OperationKind::Maintenance => format!("{} transferred", of("leader")),
         OperationKind::Index => of("document"),
         OperationKind::Migrate => of("container"),
+        OperationKind::Backup if *all == 0 => plural(*done as usize, "document"),
+        OperationKind::Backup => of("volume"),
         OperationKind::Split => format!("{} added", of("shard")),
         _ => of("replica"),
     }

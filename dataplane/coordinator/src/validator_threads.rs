@@ -33,6 +33,7 @@ static QUEUE: LazyLock<mpsc::Sender<Work>> = LazyLock::new(|| {
 /// Starts the threads now. Started by long work, they would inherit its low priority.
 pub fn start() {
     LazyLock::force(&QUEUE);
+    phoenixmldb_schema::set_cores(phoenixmldb_runtime::sizing::cores());
     run_at_process_priority(phoenixmldb_schema::set_thread_priority);
 }
 

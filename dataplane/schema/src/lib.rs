@@ -50,4 +50,4 @@ pub use function::QuerySchemas;
 pub use report::{Report, Violation};
 pub use sources::Loader;
 pub use validator::Validator;
-pub use xsd::set_thread_priority;
+pub use xsd::{set_cores, set_thread_priority};

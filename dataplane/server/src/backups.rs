@@ -9,7 +9,8 @@ use axum::http::{HeaderValue, header};
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use phoenixmldb_backup::encryption::Identities;
-use phoenixmldb_backup::job::{Cause, JobError, Observer, POLL, Tally};
+use phoenixmldb_backup::job::{Activity, Cause, JobError, Observer, POLL, Tally};
+use phoenixmldb_backup::limits::STALL_TIMEOUTS_MAX;
 use phoenixmldb_backup::storage::Storage;
 use phoenixmldb_backup::tasks::Context;
 use phoenixmldb_backup::worker::{Destinations, Task, aborted};
@@ -22,10 +23,10 @@ use phoenixmldb_runtime::threads::{Runtime, as_background, checkpoint, spawn_ded
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_MAX;
 use phoenixmldb_types::{Code, Connection, HashRange};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tonic::body::Body;
 use tonic::{Request, Response, Status};
@@ -36,6 +37,9 @@ const RESPONSES_MAX: usize = 4;
 
 /// Shortest time for which a task retries a request, in milliseconds: that of a caller who names none.
 const PATIENCE_MS_MIN: u64 = 1_000;
+
+/// Time between two reports of progress, in milliseconds: several fit into the shortest patience.
+const PROGRESS_INTERVAL_MS: u64 = PATIENCE_MS_MIN / 4;
 
 /// A request to a bucket ends by its timeout, not by a signal.
 static NEVER_INTERRUPTED: AtomicBool = AtomicBool::new(false);
@@ -51,13 +55,41 @@ pub(crate) struct BackupConfig {
 struct BackupRpc {
     config: BackupConfig,
     calls: Router,
-    slots: Arc<Semaphore>,
+    slots: Mutex<Vec<Weak<Slot>>>,
+}
+
+/// Held by the thread of a task. A thread that hangs in its storage cannot be ended, so it keeps its slot after the caller has left.
+struct Slot {
+    activity: Activity,
+    patience: Duration,
+}
+
+impl BackupRpc {
+    /// Error: all slots are taken. Waiting for one is pointless if all their tasks hang.
+    fn take_slot(&self, slot: Slot) -> Result<Arc<Slot>, PublicError> {
+        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        slots.retain(|slot| slot.strong_count() > 0);
+        if slots.len() < self.config.tasks_max {
+            let slot = Arc::new(slot);
+            slots.push(Arc::downgrade(&slot));
+            return Ok(slot);
+        }
+        let hangs = |other: Arc<Slot>| other.activity.advanced_at().elapsed() > other.patience * STALL_TIMEOUTS_MAX;
+        if slots.iter().all(|other| other.upgrade().is_some_and(hangs)) {
+            let error = PublicError::new(Code::Refused, "its earlier volumes make no progress");
+            return Err(error.help("check its access to the backup destinations"));
+        }
+        Err(overloaded("it is busy with other volumes"))
+    }
+}
+
+fn overloaded(why: &str) -> PublicError {
+    PublicError::new(Code::Overloaded, why).help("retry shortly, or use another node")
 }
 
 /// `calls` serves the requests of the tasks, behind the gate.
 pub(crate) fn service(config: BackupConfig, calls: Router) -> Router {
-    let slots = Arc::new(Semaphore::new(config.tasks_max));
-    let service = BackupServiceServer::new(BackupRpc { config, calls, slots });
+    let service = BackupServiceServer::new(BackupRpc { config, calls, slots: Mutex::default() });
     Router::new().route_service(&format!("/{SERVICE_NAME}/{{*method}}"), service)
 }
 
@@ -67,6 +99,7 @@ struct Caller {
     authorization: Option<HeaderValue>,
     connection: Option<Connection>,
     range: Option<HashRange>,
+    activity: Activity,
 }
 
 impl Caller {
@@ -79,8 +112,12 @@ impl Caller {
             // A task of its own, like any request, which ends when the client gives up.
             let mut running = JoinSet::new();
             running.spawn(Account::default().scope(self.calls.clone().oneshot(request)));
+            let activity = self.activity.clone();
             async move {
-                match running.join_next().await {
+                let ended = running.join_next().await;
+                // A failed call counts too, because the task gives up by itself when its patience ends.
+                activity.advance();
+                match ended {
                     Some(Ok(Ok(response))) => response.map(Body::new),
                     Some(Err(_)) | None => Status::internal("the call failed; see the log of the node").into_http(),
                 }
@@ -91,7 +128,25 @@ impl Caller {
     }
 }
 
-struct Responses(mpsc::Sender<Result<RunVolumeTaskResponse, Status>>);
+#[derive(Clone)]
+struct Responses {
+    sender: mpsc::Sender<Result<RunVolumeTaskResponse, Status>>,
+    /// The documents and bytes that the task has last reported.
+    progress: Arc<Mutex<RunVolumeTaskResponse>>,
+}
+
+impl Responses {
+    /// Sends a response after each interval in which the task has made progress.
+    async fn report(self, activity: Activity) {
+        let mut reported = activity.advanced_at();
+        loop {
+            tokio::time::sleep(Duration::from_millis(PROGRESS_INTERVAL_MS)).await;
+            if std::mem::replace(&mut reported, activity.advanced_at()) != reported {
+                drop(self.sender.try_send(Ok(self.progress.lock().unwrap_or_else(PoisonError::into_inner).clone())));
+            }
+        }
+    }
+}
 
 impl Observer for Responses {
     fn note(&self, text: &str) {
@@ -103,7 +158,8 @@ impl Observer for Responses {
     }
 
     fn progress(&self, Tally { documents, bytes, .. }: Tally) {
-        drop(self.0.try_send(Ok(RunVolumeTaskResponse { documents, bytes, ..RunVolumeTaskResponse::default() })));
+        *self.progress.lock().unwrap_or_else(PoisonError::into_inner) =
+            RunVolumeTaskResponse { documents, bytes, ..RunVolumeTaskResponse::default() };
     }
 }
 
@@ -149,11 +205,15 @@ impl Work {
             return Some(Err(refusal(code, error)));
         }
         let tasks_max = u32::try_from(config.tasks_max).unwrap_or(u32::MAX);
-        responses.0.send(Ok(RunVolumeTaskResponse { tasks_max, ..RunVolumeTaskResponse::default() })).await.ok()?;
+        let first = RunVolumeTaskResponse { tasks_max, reports_progress: true, ..RunVolumeTaskResponse::default() };
+        responses.sender.send(Ok(first)).await.ok()?;
+        // A task of its own, because this one blocks its thread.
+        let mut reports = JoinSet::new();
+        reports.spawn(responses.clone().report(storage.activity().clone()));
         let outcome = tokio::select! {
             outcome = task.run(context) => outcome,
             error = until_short_of_memory() => aborted(error),
-            () = responses.0.closed() => return None,
+            () = responses.sender.closed() => return None,
         };
         Some(Ok(RunVolumeTaskResponse { outcome, ..RunVolumeTaskResponse::default() }))
     }
@@ -173,28 +233,29 @@ impl BackupService for BackupRpc {
         if !message.identities.is_empty() {
             identities.add(&message.identities).map_err(|error| refusal(Code::InvalidArgument, error.into()))?;
         }
-        let overloaded = |why: &str| PublicError::new(Code::Overloaded, why).help("retry shortly, or use another node");
-        let slot = self.slots.clone().try_acquire_owned().map_err(|_| overloaded("it is busy with other volumes"))?;
         let patience = Duration::from_millis(message.patience_ms.clamp(PATIENCE_MS_MIN, REQUEST_DEADLINE_MS_MAX));
+        let storage =
+            Storage::new(identities, patience, &NEVER_INTERRUPTED).confined(&self.config.scratch_folder, before_read);
+        let slot = self.take_slot(Slot { activity: storage.activity().clone(), patience })?;
         let caller = Caller {
             calls: self.calls.clone(),
             authorization: metadata.into_headers().remove(header::AUTHORIZATION),
             connection: extensions.remove(),
             range: task.range(),
+            activity: storage.activity().clone(),
         };
         let (sender, mut receiver) = mpsc::channel(RESPONSES_MAX);
         let work = Work {
             task,
             config: self.config.clone(),
             client: caller.client(patience),
-            storage: Storage::new(identities, patience, &NEVER_INTERRUPTED)
-                .confined(&self.config.scratch_folder, before_read),
-            responses: Responses(sender),
+            storage,
+            responses: Responses { sender, progress: Arc::default() },
         };
         let runtime = Runtime::current();
         let run = move || {
             let last = as_background(|| runtime.block_on(Account::default().scope(work.run())));
-            let sender = work.responses.0.clone();
+            let sender = work.responses.sender.clone();
             // The caller sends its next task as soon as it has the response.
             drop((work, slot));
             runtime.handle().spawn(async move { sender.send(last?).await.ok() });

@@ -159,8 +159,10 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         let ScrubReport { finding, is_repairing, obstacle, repaired, replacements, acquittals } = load.scrub_report();
         let repair = RepairReport { finding, is_repairing, obstacle, repaired, replacements, acquittals };
         let corruption = load.corruption();
+        let backups = load.backups();
         let (load, groups) = load.load();
-        DataReport { load, groups, corruption, repair, failed_thread_starts: phoenixmldb_node::failed_thread_starts() }
+        let failed_thread_starts = phoenixmldb_node::failed_thread_starts();
+        DataReport { load, groups, corruption, repair, failed_thread_starts, backups }
     });
     let history = Arc::new(MetricsHistory::new(process.own().name.to_string()));
     let data_role = DataRole {

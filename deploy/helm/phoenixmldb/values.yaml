@@ -29,7 +29,8 @@ cluster:
 # The Kubernetes cluster's DNS domain.
 clusterDomain: cluster.local
 
-# Caches and request limits scale with the memory limit.
+# Caches and request limits scale with the memory limit. Threads and concurrent queries scale with the CPU request, rounded up;
+# to use idle cores beyond it, set config.resources.cores.
 resources:
   requests: {cpu: "1", memory: 2Gi}
   limits: {memory: 2Gi}
@@ -149,6 +150,9 @@ monitoring:
 
 backup:
   enabled: false
+  # Have the data nodes write the documents in parallel. They get the S3 settings and the ServiceAccount below, or mount the
+  # claim, which must then be ReadWriteMany. Changing this or the location restarts them.
+  viaNodes: false
   repository:
     # s3://BUCKET/PATH/, or the name of a directory on the claim. Each installation needs a location of its own.
     location: ""

@@ -403,6 +403,51 @@ fn files(folder: &Path) -> Vec<String> {
     names.map(|name| name.into_string().unwrap()).collect()
 }
 
+async fn a_unique_index_rejects_no_document_of_an_earlier_snapshot(servers: &Servers) {
+    let (client, at) = (&servers.client, servers.endpoints());
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("before.tar").display().to_string();
+    client.create_container("users", ContainerOptions::default(), false).await.unwrap();
+    let user = |(name, email): (&str, &str)| document(name, format!("<user><email>{email}</email></user>"));
+    load(client, "users", [("a", "x"), ("b", "x"), ("c", "y")].map(user)).await;
+    let expected = documents(client, "users", None).await;
+    let before = client.list_documents("users", "", 1, "").await.unwrap().read.unwrap().read_timestamp.to_string();
+    client.delete_document("users", "b", false).await.unwrap();
+    drop(ok(&cli(&at, &["index", "create", "users", "/user/email", "--unique"])));
+    drop(ok(&cli(&at, &["backup", "--to", &file, "--container", "users", "--at", &before])));
+
+    // Release 0.6.0 created the index first, and left such a restore unfinished.
+    let options = client.get_container("users").await.unwrap().options.unwrap();
+    client.mark_atomic_restore(mark_of(&file, vec!["stuck".into()]), 0).await.unwrap();
+    client.create_container("stuck", options, false).await.unwrap();
+    client.restore_document("stuck", "a", expected["a"].0.clone(), PutOptions::default()).await.unwrap();
+    for name in ["fresh", "stuck"] {
+        let restored = cli(&at, &["restore", "--from", &file, "--container", "users", "--as", name]);
+        let said = String::from_utf8_lossy(&restored.stderr);
+        assert!(restored.status.success() && said.contains(&format!("of {name} has failed")), "{said}");
+        assert_eq!(documents(client, name, None).await, expected, "{name}");
+    }
+}
+
+async fn a_running_backup_is_listed_as_an_operation(servers: &Servers) {
+    let client = &servers.client;
+    client.create_container("noise", ContainerOptions::default(), false).await.unwrap();
+    // More than a pipe holds, even after compression.
+    let noise = String::from_iter((1..20_000u64).map(|n| format!("{:x}", n.wrapping_pow(7).wrapping_mul(0x9e37_79b9_7f4a_7c15))));
+    put(client, "noise", "n.xml", &format!("<n>{noise}</n>"), &[]).await;
+    let listed = || async {
+        let operations = client.get_cluster().await.unwrap().operations;
+        operations.into_iter().find(|operation| operation.kind == "backup" && operation.done == 1)
+    };
+    let backup = cli_command(&servers.endpoints(), &["backup", "--to", "-"]).stdout(Stdio::piped()).spawn().unwrap();
+    until("the backup is listed with its caller", || async {
+        listed().await.is_some_and(|operation| operation.warning.ends_with("at 127.0.0.1"))
+    })
+    .await;
+    assert!(backup.wait_with_output().unwrap().status.success());
+    until("the backup is no longer listed", || async { listed().await.is_none() }).await;
+}
+
 async fn a_backup_that_fails_leaves_no_file(servers: &Servers) {
     let client = &servers.client;
     let folder = tempfile::tempdir().unwrap();
@@ -520,6 +565,8 @@ async fn a_backup_is_whole_or_leaves_no_file() {
     let _turn = turn().await;
     let servers = &Servers::start(1, 3, &[]).await;
     servers.step(a_backup_under_nohup_outlives_its_terminal(servers)).await;
+    servers.step(a_unique_index_rejects_no_document_of_an_earlier_snapshot(servers)).await;
+    servers.step(a_running_backup_is_listed_as_an_operation(servers)).await;
     servers.step(a_backup_that_fails_leaves_no_file(servers)).await;
     servers.step(whatever_was_put_or_updated_survives_backup_and_restore(&servers.client)).await;
 }

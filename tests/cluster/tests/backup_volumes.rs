@@ -128,11 +128,23 @@ async fn a_backup_survives_a_node_and_is_resumed_after_a_failure() {
 
     cluster.node("node3").unwrap().kill().unwrap();
     move_orders(&client, 1).await;
+    let plan = files(&repository, ".plan").remove(0);
+    let planned = std::fs::read(&plan).unwrap();
     let taken = json(&cli(&at, &backup));
     assert!(volumes_of(&taken).len() == 6 && volumes_of(&taken)[1..] == finished[1..], "{:?}", volumes_of(&taken));
     delete_containers(&client).await;
     ok(&cli(&at, &["restore", "--from", &repository, "--via-nodes"])).clear();
     assert!(contents(&client, None).await == expected, "the resumed backup has the first snapshot");
+
+    // A plan stays where the command may not delete it. The other files are those of a command that was killed.
+    std::fs::write(&plan, &planned).unwrap();
+    assert!(!ok(&cli(&[], &["backup", "ls", &repository, "--json"])).contains("unfinished"));
+    let killed = format!("{repository}/20200101T000000.000Z-full.tar");
+    std::fs::write(format!("{killed}.0123456789abcdef.plan"), &planned).unwrap();
+    std::fs::create_dir(format!("{killed}.volumes")).unwrap();
+    std::fs::write(format!("{killed}.volumes/0123456789abcdef-0001-1.tar"), "").unwrap();
+    ok(&cli(&at, &["backup", "--repository", &repository, "--via-nodes"])).clear();
+    assert_eq!([".plan", ".volumes"].map(|ending| files(&repository, ending).len()), [0, 3]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

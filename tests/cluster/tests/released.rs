@@ -70,7 +70,7 @@ impl Release {
         let said = String::from_utf8_lossy(&restored.stderr);
         // Release 0.6.0 overlooked a duplicate in a JSON array, so one unique index of its sample cannot be built.
         if self.files.ends_with("39c1baf9") {
-            assert!(restored.status.code() == Some(9) && said.contains("index mails of people has failed"), "{said}");
+            assert!(restored.status.success() && said.contains("index mails of people has failed"), "{said}");
         } else {
             drop(ok(&restored));
         }

@@ -212,6 +212,9 @@ class PodRunner:
                 return value
             case {"valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}:
                 return pod["metadata"]["name"]
+            case {"valueFrom": {"resourceFieldRef": {"resource": "requests.cpu"}}}:
+                cpu = pod["spec"]["containers"][0]["resources"]["requests"]["cpu"]
+                return str(-(-int(cpu[:-1]) // 1000)) if cpu.endswith("m") else cpu
             case {"valueFrom": {"configMapKeyRef": {"name": name, "key": key}}}:
                 return self.release.get(f"configmaps/{name}")["data"][key]
         raise NotImplementedError(variable)

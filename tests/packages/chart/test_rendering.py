@@ -209,6 +209,49 @@ def test_a_repository_on_the_claim_replaces_the_single_files(rendered):
         assert {"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}} in pod["spec"]["volumes"]
 
 
+def variables(pod):
+    return {found["name"]: found.get("value", found.get("valueFrom")) for found in only_container(pod)["env"]}
+
+
+def test_only_data_nodes_that_write_backups_reach_the_bucket(rendered):
+    backup, restore = job_pods(rendered["via-nodes"])
+    assert ["--via-nodes" in only_container(pod)["args"] for pod in (backup, restore)] == [True, False]
+    pods = {only_container(pod)["name"]: pod for pod in node_pods(rendered["via-nodes"])}
+    server = pods["server"]
+    assert variables(server)["PHOENIXMLDB_BACKUP_DESTINATIONS"] == "s3://backups/second/"
+    for name in ("AWS_ENDPOINT_URL", "AWS_REGION", "AWS_CA_BUNDLE"):
+        assert variables(server)[name] == variables(backup)[name]
+    assert only_container(server)["envFrom"] == only_container(backup)["envFrom"]
+    assert server["spec"]["serviceAccountName"] == "backups"
+    for other in (pods["controller"], *node_pods(rendered["bucket"])):
+        assert "envFrom" not in only_container(other)
+        assert "serviceAccountName" not in other["spec"]
+
+
+def test_data_nodes_that_write_backups_mount_the_claim_like_the_job(offline):
+    values = {"backup": BACKUP | {"viaNodes": True}, "config": {"backup": {"destinations": ["s3://other"]}}}
+    objects = offline.template(values)
+    (server,) = node_pods(objects)
+    assert variables(server)["PHOENIXMLDB_BACKUP_DESTINATIONS"] == "s3://other,/backups"
+    assert all("--via-nodes" in only_container(pod)["args"] for pod in job_pods(objects))
+    for pod in (server, *job_pods(objects)):
+        assert {"name": "backups", "mountPath": "/backups"} in only_container(pod)["volumeMounts"]
+        assert {"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}} in pod["spec"]["volumes"]
+
+
+@pytest.mark.parametrize(
+    ("values", "cores"),
+    [
+        ({}, {"resourceFieldRef": {"resource": "requests.cpu", "divisor": "1"}}),
+        ({"config": {"resources": {"cores": 8}}}, None),
+        ({"resources": {"requests": {"cpu": None}}}, None),
+    ],
+)
+def test_a_data_node_is_sized_by_its_cpu_request(offline, values, cores):
+    (server,) = node_pods(offline.template(values))
+    assert variables(server).get("PHOENIXMLDB_CORES") == cores
+
+
 def test_jobs_reach_a_bucket_without_the_claim(offline):
     backup, restore = job_pods(offline.template({"backup": BUCKET | {"claim": "backups"}}))
     assert (flag(backup, "--repository"), flag(backup, "--keep")) == (["s3://backups/second/"], ["30d"])

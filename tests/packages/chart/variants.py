@@ -61,5 +61,6 @@ VARIANTS: dict[str, Object] = {
     },
     "repository": {"backup": BACKUP | {"repository": {"location": "prod"}, "restoreFrom": "prod"}},
     "bucket": {"backup": BUCKET},
+    "via-nodes": {"backup": BUCKET | {"viaNodes": True}, "controllers": {"separate": True}},
     "everything": EVERYTHING,
 }

@@ -1,5 +1,6 @@
 //! What backups, restores, imports and exports share: errors, progress reports, and bulk access to a cluster.
 
+pub(crate) mod activity;
 pub(crate) mod batches;
 pub(crate) mod calls;
 mod cluster;
@@ -9,10 +10,12 @@ pub(crate) mod download;
 mod error;
 mod paths;
 pub(crate) mod progress;
+pub(crate) mod random;
 pub mod rules;
 mod shard_batches;
 pub(crate) mod time_of_day;
 
+pub use activity::Activity;
 pub use batches::{Batch, BatchReader, BatchResponse, RESPONSE_BYTES_MAX};
 pub use calls::{Calls, READS_MAX};
 pub use cluster::{POLL, current_snapshot, patient, snapshot};

@@ -238,6 +238,9 @@ impl Started<'_> {
                 done.there += target.there;
                 continue;
             }
+            if target.is_marked {
+                indexes::drop_constraints(&target.bind(client), target.name.as_str()).await?;
+            }
             if marks == Marks::None {
                 create(client, manifest, target).await?;
             }
@@ -277,7 +280,7 @@ impl Started<'_> {
         // Before the marks end, so that a failure is resumed.
         for target in targets.iter().filter(|target| !target.exists || target.is_marked) {
             let (name, saved) = (target.name.as_str(), &archive.manifest().containers[target.place]);
-            done.missing.extend(indexes::build_deferred(observer, client, name, &saved.indexes).await?);
+            done.warnings.extend(indexes::build_deferred(observer, client, name, &saved.indexes).await?);
             done.missing.extend(rules::restore(client, name, &saved.rules).await?);
             if target.dates.is_none() {
                 done.missing.extend(try_settings(observer, client, name, settings(saved, options)).await?);

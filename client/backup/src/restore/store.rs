@@ -51,6 +51,9 @@ pub struct Done {
     /// What else the backup has that the cluster has not taken, each with the reason.
     #[serde(default)]
     pub missing: Vec<String>,
+    /// The indexes that are not in force, each with the reason.
+    #[serde(default)]
+    pub warnings: Vec<String>,
     /// The nodes that have not confirmed the restored users.
     #[serde(default)]
     pub missing_nodes: Vec<String>,

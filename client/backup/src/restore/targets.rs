@@ -36,7 +36,7 @@ pub struct Target {
     pub there: u64,
     /// The documents to replace, each only while it has this version.
     outdated: BTreeMap<String, u64>,
-    /// An earlier run has stored all versions, and gone on to the indexes.
+    /// An earlier run has gone on to the indexes, so it has stored all versions unless documents were rejected.
     #[serde(default)]
     pub(super) is_filled: bool,
     /// `None` if the cluster gives the documents new dates.
@@ -85,8 +85,8 @@ impl Target {
         let saved = &manifest.containers[self.place];
         // The name directory is written after the documents, and is not counted.
         let may_lack_names = self.is_hidden && saved.shard_key_path.is_some();
-        let is_counted = !self.is_amid_history(manifest) && !may_lack_names && self.there == saved.documents;
-        self.exists && (self.is_filled || is_counted)
+        let is_count_enough = self.is_filled || !self.is_amid_history(manifest) && !may_lack_names;
+        self.exists && is_count_enough && self.there == saved.documents
     }
 
     /// While a history is being restored, the number of documents says nothing about the progress.
@@ -155,9 +155,9 @@ pub(super) async fn find<R: Read + Seek>(
         let expected = options(&archive.manifest().containers[target.place]);
         let mut options = found.options.unwrap_or_default();
         if found.unfinished_restore.is_some() {
-            let deferred = deferred(&expected.indexes).iter();
-            target.is_filled = deferred.clone().any(|index| options.indexes.contains(index));
-            options.indexes.extend(Vec::from_iter(deferred.filter(|index| !options.indexes.contains(index)).cloned()));
+            target.is_filled = deferred(&expected.indexes).iter().any(|index| options.indexes.contains(index));
+            // Its indexes may not exist yet, or may have failed or been dropped.
+            options.indexes.clone_from(&expected.indexes);
         }
         if comparable(options) != comparable(expected) {
             return Err(occupied(&target.name, "with settings that differ from the backup"));

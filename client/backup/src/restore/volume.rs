@@ -101,6 +101,9 @@ pub(crate) struct StoreVolume(Share);
 impl VolumeTask for StoreVolume {
     const KIND: &'static str = "store";
 
+    /// The versions of a document have to arrive in order.
+    const MAY_OVERLAP: bool = false;
+
     type Output = Done;
 
     fn paths(&self) -> Vec<&Path> {

@@ -6,8 +6,8 @@ use super::origin::Origin;
 use super::repository::Repository;
 use crate::job::{Cause, JobError};
 use crate::repository::{Name, Record};
-use crate::volume::{folder_of, parse_plan, total_bytes};
-use std::collections::BTreeMap;
+use crate::volume::{folder_of, parse_plan, run_of, total_bytes};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// The result of [`Storage::check_repository`].
@@ -79,6 +79,7 @@ impl Storage {
         let restorable = catalog.restorable();
         let mut found = Vec::new();
         let mut refused = Vec::new();
+        let mut plans = Vec::new();
         for file in files {
             let dated = Name::parse(&file.name);
             if file.name.ends_with(PARTIAL) {
@@ -87,9 +88,7 @@ impl Storage {
                     why: "unfinished; delete it unless a command is still writing it".to_owned(),
                 });
             } else if parse_plan(&file.name).is_some() {
-                let why = "unfinished; unless it is still running or a later backup exists, continue it with --resume"
-                    .to_owned();
-                refused.push(UnusableFile { name: file.name, why });
+                plans.push(file.name);
             } else if dated.is_some_and(|name| !restorable.contains_key(&name.time_ms)) {
                 refused
                     .push(UnusableFile { name: file.name, why: "a backup that it depends on is missing".to_owned() });
@@ -116,6 +115,12 @@ impl Storage {
                 }
             }
         }
+        // A plan outlives its backup where the command may not delete files.
+        let published: BTreeSet<&str> =
+            found.iter().filter_map(|backup| run_of(&backup.record.volumes.first()?.file)).collect();
+        plans.retain(|plan| parse_plan(plan).is_some_and(|(_, run)| !published.contains(run)));
+        let why = "unfinished; unless it is still running or a later backup exists, continue it with --resume";
+        refused.extend(plans.into_iter().map(|name| UnusableFile { name, why: why.to_owned() }));
         let mut whole = Vec::new();
         for backup in found {
             let path = folder.join(&backup.name);

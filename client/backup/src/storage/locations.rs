@@ -3,9 +3,10 @@
 use super::new_file::NewFile;
 use super::pipes::{is_dash, open_seekable, standard_output};
 use crate::encryption::Identities;
-use crate::job::{Cause, JobError, Observer};
+use crate::job::{Activity, Cause, JobError, Observer};
 use crate::limits::RECORD_BYTES_MAX;
 use crate::repository::{Name, Record};
+use crate::volume::is_shared_with_nodes;
 use crate::{Archive, BackupError, Input};
 use phoenixmldb_bucket::{Address, Bucket, Object, Publication, Settings, Upload};
 use std::collections::BTreeMap;
@@ -22,16 +23,17 @@ pub struct Storage {
     pub(crate) identities: Identities,
     pub(crate) scratch_folder: PathBuf,
     guard: ReadGuard,
+    activity: Activity,
 }
 
 /// Called before each read of an archive. An error ends the reading.
 pub type ReadGuard = fn() -> io::Result<()>;
 
-struct Guarded(Input, ReadGuard);
+struct Guarded(Input, ReadGuard, Activity);
 
 impl Read for Guarded {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.1().and_then(|()| self.0.read(buffer))
+        self.1().and_then(|()| self.0.read(buffer)).inspect(|_| self.2.advance())
     }
 }
 
@@ -84,13 +86,25 @@ impl Storage {
         let environment =
             environment.filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
         let settings = Settings::new(environment, timeout, interrupted);
-        Self { settings, buckets: Mutex::default(), identities, scratch_folder: std::env::temp_dir(), guard: || Ok(()) }
+        Self {
+            settings,
+            buckets: Mutex::default(),
+            identities,
+            scratch_folder: std::env::temp_dir(),
+            guard: || Ok(()),
+            activity: Activity::default(),
+        }
     }
 
     /// For a node, which has a directory of its own, and must not let an archive exhaust its memory.
     #[must_use]
     pub fn confined(self, scratch_folder: &Path, guard: ReadGuard) -> Self {
         Self { scratch_folder: scratch_folder.to_owned(), guard, ..self }
+    }
+
+    /// The activity of the job that uses this storage. Reading and writing archives advances it.
+    pub const fn activity(&self) -> &Activity {
+        &self.activity
     }
 
     pub(crate) fn can_decrypt(&self) -> bool {
@@ -154,7 +168,7 @@ impl Storage {
     }
 
     pub(crate) fn guarded(&self, input: Input) -> Input {
-        Input::new(Guarded(input, self.guard))
+        Input::new(Guarded(input, self.guard, self.activity.clone()))
     }
 
     /// Decrypts the input if necessary, and reads its manifest.
@@ -223,11 +237,19 @@ impl Storage {
 
     /// Begins a file or an object, which appears with [`Destination::publish`].
     pub(crate) fn create(&self, path: &Path, may_replace: bool) -> Result<Destination, JobError> {
+        Ok(Destination { output: self.output(path, may_replace)?, activity: self.activity.clone() })
+    }
+
+    fn output(&self, path: &Path, may_replace: bool) -> Result<Output, JobError> {
         if is_dash(path) {
-            return standard_output().map(Destination::StandardOutput);
+            return standard_output().map(Output::Standard);
         }
         let Some((bucket, address)) = self.remote(path)? else {
-            return NewFile::create(path, may_replace).map(|file| Destination::File { file, may_replace });
+            let file = NewFile::create(path, may_replace)?;
+            if is_shared_with_nodes(path) {
+                file.share_with_group();
+            }
+            return Ok(Output::File { file, may_replace });
         };
         if address.is_prefix {
             let next = "add the name of an object, or use --repository in place of --to";
@@ -238,31 +260,41 @@ impl Storage {
             return Err(exists_already(path));
         }
         let upload = Box::new(bucket.upload(&address.key)?);
-        Ok(Destination::Object { upload, path: path.to_owned(), may_replace })
+        Ok(Output::Object { upload, path: path.to_owned(), may_replace })
     }
 }
 
 /// Dropped before [`Destination::publish`], it leaves nothing behind.
-pub(crate) enum Destination {
+pub(crate) struct Destination {
+    output: Output,
+    activity: Activity,
+}
+
+enum Output {
     File { file: NewFile, may_replace: bool },
     Object { upload: Box<Upload>, path: PathBuf, may_replace: bool },
-    StandardOutput(fs_err::File),
+    Standard(fs_err::File),
 }
 
 impl Destination {
     /// Where temporary files go. The system's directory may be in memory, so that of the backup is preferred.
     pub(crate) fn scratch_folder(&self) -> PathBuf {
-        match self {
-            Self::File { file, .. } => file.folder().to_owned(),
-            Self::Object { .. } | Self::StandardOutput(_) => std::env::temp_dir(),
+        match &self.output {
+            Output::File { file, .. } => file.folder().to_owned(),
+            Output::Object { .. } | Output::Standard(_) => std::env::temp_dir(),
         }
     }
 
+    /// Whether it is certain that no other command writes to this path.
+    pub(crate) const fn is_locked(&self) -> bool {
+        matches!(&self.output, Output::File { file, .. } if file.is_locked())
+    }
+
     pub(crate) fn publish(self, observer: &dyn Observer, storage: &Storage) -> Result<(), JobError> {
-        match self {
-            Self::File { file, may_replace } => file.publish(may_replace),
-            Self::Object { path, may_replace: false, .. } if storage.is_file(&path)? => Err(exists_already(&path)),
-            Self::Object { upload, path, may_replace } => match upload.publish(may_replace)? {
+        match self.output {
+            Output::File { file, may_replace } => file.publish(may_replace),
+            Output::Object { path, may_replace: false, .. } if storage.is_file(&path)? => Err(exists_already(&path)),
+            Output::Object { upload, path, may_replace } => match upload.publish(may_replace)? {
                 Publication::Verified => Ok(()),
                 Publication::Unverified(denial) => {
                     observer.warn(&format!(
@@ -272,18 +304,19 @@ impl Destination {
                 }
                 Publication::Exists => Err(exists_already(&path)),
             },
-            Self::StandardOutput(_) => Ok(()),
+            Output::Standard(_) => Ok(()),
         }
     }
 }
 
 impl Write for Destination {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        match self {
-            Self::File { file, .. } => file.file().write(bytes),
-            Self::Object { upload, .. } => upload.write(bytes),
-            Self::StandardOutput(file) => file.write(bytes),
-        }
+        let written = match &mut self.output {
+            Output::File { file, .. } => file.append(bytes),
+            Output::Object { upload, .. } => upload.write(bytes),
+            Output::Standard(file) => file.write(bytes),
+        };
+        written.inspect(|_| self.activity.advance())
     }
 
     fn flush(&mut self) -> io::Result<()> {

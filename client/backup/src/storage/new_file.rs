@@ -2,23 +2,31 @@
 //! behind.
 
 use crate::job::extended;
+use crate::job::random::random_name;
 use crate::job::{Cause, JobError};
+use crate::limits::{ABANDONED_AFTER_MS, UNSYNCED_BYTES_MAX};
 use fs_err::File;
 use phoenixmldb_types::shell;
-use std::fs::TryLockError;
-use std::io::ErrorKind;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::fs::{Permissions, TryLockError};
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// Ends the name of a file that is still being written.
 pub(crate) const PARTIAL: &str = ".partial";
 
+/// The mode of a directory that a group shares: setgid, and all permissions for the group.
+const SHARED_MODE: u32 = 0o2070;
+
 /// Dropped before [`NewFile::publish`], the file is removed.
 pub(crate) struct NewFile {
     path: PathBuf,
-    /// The name until then. `None`: the file has its own.
-    partial: Option<PathBuf>,
+    /// The name until then. Where locks do not work, another process may take that name away.
+    partial: PathBuf,
     file: File,
+    is_locked: bool,
+    unsynced_bytes: u64,
 }
 
 fn exists(path: &Path) -> JobError {
@@ -39,11 +47,24 @@ fn check_name(path: &Path, may_replace: bool) -> Result<(), JobError> {
     if !may_replace && path.symlink_metadata().is_ok() { Err(exists(path)) } else { Ok(()) }
 }
 
+fn folder_of(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+fn is_shared(folder: &Path) -> bool {
+    folder.metadata().is_ok_and(|found| found.mode() & SHARED_MODE == SHARED_MODE)
+}
+
+/// Whether the name still leads to this open file.
+fn is_named(file: &File, name: &Path) -> bool {
+    let (Ok(open), Ok(named)) = (file.metadata(), name.symlink_metadata()) else { return false };
+    (open.dev(), open.ino()) == (named.dev(), named.ino())
+}
+
 /// Makes the name of a new file or directory durable.
 pub fn sync_entry(path: &Path) -> std::io::Result<()> {
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     // Windows cannot open a directory, and neither can a user who may only write to it.
-    let Ok(directory) = fs_err::File::open(parent) else { return Ok(()) };
+    let Ok(directory) = fs_err::File::open(folder_of(path)) else { return Ok(()) };
     match directory.sync_all() {
         // Some network file systems do not sync directories.
         Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
@@ -51,10 +72,19 @@ pub fn sync_entry(path: &Path) -> std::io::Result<()> {
     }
 }
 
-/// Creates a directory that only its owner can use, unless it exists.
+/// Creates a directory unless it exists. Only its owner can use it, or also the group that shares its parent.
 pub(crate) fn create_folder(folder: &Path) -> Result<(), JobError> {
-    let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
-    created.map_err(|error| JobError::io(&std::io::Error::other(format!("{}: {error}", folder.display()))))
+    let missing = folder.ancestors().take_while(|ancestor| !ancestor.as_os_str().is_empty() && !ancestor.is_dir());
+    for new in Vec::from_iter(missing).into_iter().rev() {
+        let mode = if is_shared(folder_of(new)) { 0o770 } else { 0o700 };
+        let created = std::fs::DirBuilder::new().recursive(true).mode(mode).create(new);
+        created.map_err(|error| JobError::io(&std::io::Error::other(format!("{}: {error}", folder.display()))))?;
+        if is_shared(folder_of(new)) && !is_shared(new) {
+            // The umask has removed the group. If a sandbox forbids this, only nodes of another user fail, and they say why.
+            drop(std::fs::set_permissions(new, Permissions::from_mode(mode | SHARED_MODE)));
+        }
+    }
+    Ok(())
 }
 
 impl NewFile {
@@ -66,19 +96,34 @@ impl NewFile {
             return Err(JobError::new(Cause::Failed, format!("{} is a directory", path.display())).next(next));
         }
         check_name(path, may_replace)?;
-        let partial = extended(path, PARTIAL);
+        let mut partial = extended(path, PARTIAL);
+        let mut is_alone = true;
         let file = match Self::open(&partial) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-                Self::remove_abandoned(&partial)?;
+                is_alone = Self::remove_abandoned(&partial)?;
+                if !is_alone {
+                    partial = extended(path, &format!(".{}{PARTIAL}", random_name()?));
+                }
                 Self::open(&partial)
             }
             opened => opened,
         };
         let file = file.map_err(|error| JobError::io(&error))?;
-        let new = Self { path: path.to_owned(), partial: Some(partial), file };
         // Says to others that this file is not abandoned. Some file systems have no locks, and can do without.
-        drop(new.file.file().try_lock());
-        Ok(new)
+        let is_locked = file.file().try_lock().is_ok() && is_alone;
+        Ok(Self { path: path.to_owned(), partial, file, is_locked, unsynced_bytes: 0 })
+    }
+
+    /// Lets the group read the file if it shares the directory. Some file systems have fixed modes, so failures are ignored.
+    pub(crate) fn share_with_group(&self) {
+        if is_shared(self.folder()) {
+            drop(self.file.set_permissions(Permissions::from_mode(0o640)));
+        }
+    }
+
+    /// Whether a lock keeps other processes from writing the same path.
+    pub(crate) const fn is_locked(&self) -> bool {
+        self.is_locked
     }
 
     /// Whether writing `path` would replace or remove `other`, however either is spelled or linked.
@@ -99,52 +144,80 @@ impl NewFile {
         options.open(partial)
     }
 
-    /// Removes what a killed process has left. Error: the process lives.
-    pub(crate) fn remove_abandoned(partial: &Path) -> Result<(), JobError> {
+    /// Removes what a killed process has left. Returns false if no lock can tell, and the file is recent. Error: the process lives.
+    pub(crate) fn remove_abandoned(partial: &Path) -> Result<bool, JobError> {
         let io = |error| JobError::io(&error);
         check_name(partial, true)?;
-        let is_file = fs_err::symlink_metadata(partial).map_err(io)?.is_file();
-        if is_file && matches!(File::open(partial).map_err(io)?.file().try_lock(), Err(TryLockError::WouldBlock)) {
-            let why = format!("another backup is writing {}", partial.display());
-            return Err(JobError::new(Cause::Failed, why).next("wait for it to finish, or choose another file name"));
+        if !fs_err::symlink_metadata(partial).map_err(io)?.is_file() {
+            return fs_err::remove_file(partial).map(|()| true).map_err(io);
         }
-        fs_err::remove_file(partial).map_err(io)
+        // NFS grants an exclusive lock only on a file that is open for writing.
+        let file = fs_err::OpenOptions::new().write(true).open(partial).map_err(io)?;
+        let age = file.metadata().and_then(|found| found.modified()).map_err(io)?.elapsed().unwrap_or_default();
+        match file.file().try_lock() {
+            Err(TryLockError::Error(_)) if age < Duration::from_millis(ABANDONED_AFTER_MS) => Ok(false),
+            Ok(()) | Err(TryLockError::Error(_)) if is_named(&file, partial) => {
+                fs_err::remove_file(partial).map(|()| true).map_err(io)
+            }
+            Ok(()) | Err(_) => {
+                let why = format!("another backup is writing {}", partial.display());
+                Err(JobError::new(Cause::Failed, why).next("wait for it to finish, or choose another file name"))
+            }
+        }
     }
 
     pub(crate) fn file(&self) -> &File {
         &self.file
     }
 
-    /// The directory that contains the file.
-    pub(crate) fn folder(&self) -> &Path {
-        self.path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    /// Writes some of the bytes, and returns their number.
+    pub(crate) fn append(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        if self.unsynced_bytes >= UNSYNCED_BYTES_MAX {
+            self.file.sync_data()?;
+            self.unsynced_bytes = 0;
+        }
+        self.file.write(bytes).inspect(|written| self.unsynced_bytes += *written as u64)
     }
 
-    /// Gives the file its name, after all of it is on the disk.
-    pub(crate) fn publish(mut self, may_replace: bool) -> Result<(), JobError> {
+    /// The directory that contains the file.
+    pub(crate) fn folder(&self) -> &Path {
+        folder_of(&self.path)
+    }
+
+    /// Gives the file its name, after all of it is on the disk. Error: another process has removed or replaced it.
+    pub(crate) fn publish(self, may_replace: bool) -> Result<(), JobError> {
         let io = |error| JobError::io(&error);
         self.file.sync_all().map_err(io)?;
         // Somebody else may have written the file meanwhile.
         check_name(&self.path, may_replace)?;
-        if let Some(partial) = &self.partial {
-            fs_err::rename(partial, &self.path).map_err(io)?;
-        }
-        self.partial = None;
-        sync_entry(&self.path).map_err(io)
+        // Nobody can take a private name away between the check and the rename. Some file systems have no links.
+        let private = extended(&self.partial, &format!(".{}", random_name()?));
+        let source = if std::fs::hard_link(&self.partial, &private).is_ok() { &private } else { &self.partial };
+        let renamed = if is_named(&self.file, &self.partial) {
+            fs_err::rename(source, &self.path).map_err(io)
+        } else {
+            let why = format!("another process has removed or replaced {}", self.partial.display());
+            Err(JobError::new(Cause::Storage, why).next("let only one backup at a time write to this location"))
+        };
+        renamed.inspect_err(|_| drop(std::fs::remove_file(&private)))?;
+        let path = self.path.clone();
+        drop(self);
+        sync_entry(&path).map_err(io)
     }
 }
 
 impl Drop for NewFile {
     fn drop(&mut self) {
-        // An error has nobody to go to: the command has failed already, and says why.
-        self.partial.take().map(std::fs::remove_file);
+        if is_named(&self.file, &self.partial) {
+            // An error has nobody to go to, and the next backup removes the file.
+            drop(std::fs::remove_file(&self.partial));
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::Write;
 
     fn names(folder: &Path) -> Vec<String> {
         let entries = std::fs::read_dir(folder).unwrap();
@@ -211,6 +284,35 @@ mod tests {
             ("new.tar", "none.tar", false),
         ] {
             assert_eq!(NewFile::would_destroy(&path(to), &path(base)), is_at_risk, "{to} on {base}");
+        }
+    }
+
+    #[test]
+    fn the_file_of_another_process_is_neither_published_nor_removed() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("b.tar");
+        let first = NewFile::create(&path, false).unwrap();
+        // As on a mount whose locks do not reach other hosts.
+        first.file().file().unlock().unwrap();
+        let second = NewFile::create(&path, false).unwrap();
+        second.file().write_all(b"second").unwrap();
+        assert!(first.publish(false).unwrap_err().why.contains("removed or replaced"));
+        assert_eq!(names(folder.path()), ["b.tar.partial"]);
+        second.publish(false).unwrap();
+        assert_eq!((names(folder.path()).len(), std::fs::read(&path).unwrap()), (1, b"second".to_vec()));
+    }
+
+    #[test]
+    fn only_the_group_of_a_setgid_directory_gains_access() {
+        for (parent, expected) in [(0o2770, [0o2770, 0o640]), (0o777, [0o700, 0o600])] {
+            let root = tempfile::tempdir().unwrap();
+            std::fs::set_permissions(root.path(), Permissions::from_mode(parent)).unwrap();
+            let folder = root.path().join("prod/b.tar.volumes");
+            create_folder(&folder).unwrap();
+            let new = NewFile::create(&folder.join("1.tar"), false).unwrap();
+            new.share_with_group();
+            let found = [folder.metadata().unwrap(), new.file().metadata().unwrap()];
+            assert_eq!(found.map(|found| found.mode() & 0o7777), expected);
         }
     }
 

@@ -125,7 +125,8 @@ impl<'a> Repository<'a> {
         let Some(record) = self.record(name)? else {
             return Ok(Some(format!("the record of {name} is missing or damaged")));
         };
-        let found = sha256_of(self.storage.input(&self.path(name))?).map_err(BackupError::from)?;
+        let found =
+            sha256_of(self.storage.guarded(self.storage.input(&self.path(name))?)).map_err(BackupError::from)?;
         Ok((found != record.file_sha256).then(|| format!("{name} is corrupt: its SHA-256 checksum has changed")))
     }
 }

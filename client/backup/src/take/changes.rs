@@ -5,7 +5,7 @@
 //! updated by the changes, has to equal that of the cluster.
 
 use crate::job::containers::{chosen, confirmed};
-use crate::job::{Cause, JobError};
+use crate::job::{Activity, Cause, JobError};
 use crate::repository::{Record, Totals};
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::{ChangeKind, Consistency, DocumentInfo, DocumentVersion, ListChangesRequest};
@@ -76,6 +76,7 @@ impl From<ClientError> for Stop {
 struct Collector {
     /// Bound to the container that is being read.
     client: Client,
+    activity: Activity,
     since: u64,
     until: u64,
     documents: usize,
@@ -88,10 +89,17 @@ pub(super) async fn collect(
     base: &Record,
     wanted: &[ContainerName],
     until: u64,
+    activity: &Activity,
 ) -> Result<Result<Changes, Untold>, JobError> {
     let cluster = confirmed(client).await?;
-    let mut collector =
-        Collector { client: client.clone(), since: base.timestamp, until, documents: 0, content_bytes: 0 };
+    let mut collector = Collector {
+        client: client.clone(),
+        activity: activity.clone(),
+        since: base.timestamp,
+        until,
+        documents: 0,
+        content_bytes: 0,
+    };
     let known: BTreeMap<u64, Totals> = base.containers.iter().map(|totals| (totals.id, *totals)).collect();
     let mut changes = Changes::new();
     for container in chosen(client, &cluster, wanted, until).await?.containers {
@@ -100,6 +108,7 @@ pub(super) async fn collect(
             Some(before) => collector.changes(&container.name, *before).await.map(Some),
             None => collector.count_new(&container.name).await.map(|()| None),
         };
+        activity.advance();
         match collected {
             Ok(found) => changes.extend(found.map(|found| (container.id, found))),
             Err(Stop::Unknown(why)) => return Ok(Err(Untold::Unknown(why))),
@@ -163,6 +172,7 @@ impl Collector {
             Totals { documents: before.documents + puts.count() as u64, bytes: before.bytes + added_bytes, ..before };
         let names: Vec<&String> = last.keys().collect();
         for batch in names.chunks(BATCH_DOCUMENTS_MAX) {
+            self.activity.advance();
             for replaced in self.versions_in_base(container, batch.iter().copied().cloned().collect()).await? {
                 totals.documents = totals.documents.saturating_sub(1);
                 totals.bytes = totals.bytes.saturating_sub(replaced.bytes);
@@ -195,6 +205,7 @@ impl Collector {
                 ..ListOptions::default()
             };
             let page = self.client.list_documents_with(container, options).await?;
+            self.activity.advance();
             digest = page
                 .documents
                 .iter()

@@ -71,6 +71,7 @@ impl<W: Write> Pass<'_, '_, W> {
         loop {
             let added = match self.client.list_history(request.clone()).await {
                 Ok(page) => {
+                    self.activity.advance();
                     history.oldest = history.oldest.max(page.oldest_timestamp.min(self.at));
                     request.after = page.next;
                     let versions = page.versions.into_iter().map(Some).chain(request.after.is_none().then_some(None));

@@ -12,6 +12,7 @@
 //! | `volumes`, `volume` | has the nodes write the documents; the task of one node |
 //! | `unfinished` | the plans of backups that the nodes have not finished |
 //! | `pin` | keeps the versions of that moment |
+//! | `report` | lists the backup among the operations of the cluster |
 //! | `changes` | what has changed since the base, from the change feed |
 //! | `overwrite` | whether an existing backup may be replaced |
 //! | `earlier_time` | the names and settings that containers had at an earlier time |
@@ -25,6 +26,7 @@ mod overwrite;
 mod pass;
 mod passes;
 mod pin;
+mod report;
 mod schedule;
 mod single;
 mod unfinished;
@@ -113,13 +115,13 @@ impl Backup<'_> {
     /// Writes one archive. With a `base` from [`open_base`], it contains only the changes since then.
     #[phoenixmldb_types::boxed]
     pub async fn write_archive(&self, to: &Path, base: Option<Archive<Input>>) -> Result<Taken, JobError> {
-        single::run(self, to, base).await
+        report::reported(self.client, self.storage.activity(), Box::pin(single::run(self, to, base))).await
     }
 
     /// Adds the backup that is due, full or incremental, and deletes those that have expired.
     #[phoenixmldb_types::boxed]
     pub async fn add_to_repository(&self, folder: &Path, retention: &Retention) -> Result<Taken, JobError> {
-        schedule::run(self, folder, retention).await
+        report::reported(self.client, self.storage.activity(), Box::pin(schedule::run(self, folder, retention))).await
     }
 
     /// Records a backup of all containers in the cluster, whose monitoring knows the age of the last one.

@@ -19,7 +19,7 @@ use crate::job::calls::{Calls, READS_MAX};
 use crate::job::containers::{known, new_timestamp};
 use crate::job::download::{MESSAGE_DOCUMENT_BYTES_MAX, in_chunks, message_bytes_max};
 use crate::job::progress::Progress;
-use crate::job::{Cause, JobError};
+use crate::job::{Activity, Cause, JobError};
 use crate::{BackupError, Container, Document, Earlier, Input, Version, Writer};
 use phoenixmldb_client::documents::{ListOptions, ReadOptions};
 use phoenixmldb_client::v1::{ChangeKind, Consistency, DocumentInfo, GetDocumentResponse};
@@ -38,6 +38,7 @@ pub(super) struct Pass<'a, 'o, W: Write> {
     pub(super) at: u64,
     /// Of that timestamp, unless it is the one that the backup began with.
     pub(super) pin: Option<Pin>,
+    pub(super) activity: &'a Activity,
     /// When that timestamp was chosen.
     pub(super) chosen: Instant,
     /// Read from shards without a quorum as well.
@@ -227,7 +228,7 @@ impl<W: Write> Pass<'_, '_, W> {
 
     async fn renew(&mut self) -> Result<(), JobError> {
         self.at = Box::pin(new_timestamp(&self.client)).await?;
-        self.pin = Some(Pin::hold(&self.client, self.at));
+        self.pin = Some(Pin::hold(&self.client, self.at, self.activity));
         self.chosen = Instant::now();
         self.is_mixed = true;
         Ok(())
@@ -248,6 +249,7 @@ impl<W: Write> Pass<'_, '_, W> {
             }
             page => page?,
         };
+        self.activity.advance();
         page.documents.retain(|info| listing.resumes_after.as_ref().is_none_or(|done| info.name > *done));
         if let Some(last) = page.documents.last() {
             listing.last = Some(last.name.clone());
@@ -298,6 +300,7 @@ impl<W: Write> Pass<'_, '_, W> {
 
     pub(super) fn add(&mut self, line: &Document) -> Result<(), Unread> {
         self.progress.add(line.content.len() as u64);
+        self.activity.add_document();
         Ok(self.writer.add(line)?)
     }
 
@@ -328,6 +331,7 @@ impl<W: Write> Pass<'_, '_, W> {
         let mut bytes = 0;
         while let Some(chunk) = reader.next().await.map_err(failed)? {
             bytes += chunk.len() as u64;
+            self.activity.advance();
             if is_binary {
                 document.append_binary(&chunk)?;
             } else {
@@ -336,6 +340,7 @@ impl<W: Write> Pass<'_, '_, W> {
         }
         document.finish()?;
         self.progress.add(bytes);
+        self.activity.add_document();
         Ok(())
     }
 }

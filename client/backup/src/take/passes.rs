@@ -19,11 +19,12 @@ use super::{Options, configuration};
 use crate::job::containers::{known, new_timestamp};
 use crate::job::progress::{Progress, Stage};
 use crate::job::time_of_day::{real_time_ms, time};
-use crate::job::{Cause, JobError, Observer, POLL, check_clocks, patient};
+use crate::job::{Activity, Cause, JobError, Observer, POLL, check_clocks, patient};
 use crate::limits::LAYERS_MAX;
 use crate::manifest::{Node, Shard};
 use crate::repository::Record;
 use crate::storage::locations::Destination;
+use crate::tasks::Context;
 use crate::{Archive, Earlier, Input, Manifest, Measured, Source, Writer};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView, ShardView};
@@ -39,6 +40,7 @@ pub(super) struct Snapshot {
     pub(super) at: u64,
     /// Set by `--at` and `--stale`. Otherwise, a long backup may move to a later snapshot.
     is_fixed: bool,
+    pub(super) activity: Activity,
     _pin: Pin,
 }
 
@@ -56,14 +58,17 @@ async fn until_repaired(client: &Client) -> Result<(), JobError> {
 }
 
 impl Snapshot {
-    /// The snapshot of a backup that has begun earlier.
-    pub(super) async fn resumed(client: &Client, what: &Options, at: u64) -> Result<Self, JobError> {
-        let client = patient(client).await?;
-        Ok(Self { _pin: Pin::hold(&client, at), client, at, is_fixed: what.at.is_some() })
+    fn pinned(client: Client, at: u64, is_fixed: bool, activity: &Activity) -> Self {
+        Self { _pin: Pin::hold(&client, at, activity), client, at, is_fixed, activity: activity.clone() }
     }
 
-    pub(super) async fn choose(client: &Client, what: &Options) -> Result<Self, JobError> {
-        let client = patient(client).await?;
+    /// The snapshot of a backup that has begun earlier.
+    pub(super) async fn resumed(context: Context<'_>, what: &Options, at: u64) -> Result<Self, JobError> {
+        Ok(Self::pinned(patient(context.client).await?, at, what.at.is_some(), context.storage.activity()))
+    }
+
+    pub(super) async fn choose(context: Context<'_>, what: &Options) -> Result<Self, JobError> {
+        let client = patient(context.client).await?;
         check_clocks(&client, what.at).await?;
         let fixed = if what.stale { Some(last_common(&client).await?) } else { what.at };
         let at = match fixed {
@@ -73,7 +78,7 @@ impl Snapshot {
                 new_timestamp(&client).await?
             }
         };
-        Ok(Self { _pin: Pin::hold(&client, at), client, at, is_fixed: fixed.is_some() })
+        Ok(Self::pinned(client, at, fixed.is_some(), context.storage.activity()))
     }
 }
 
@@ -151,7 +156,7 @@ pub(super) async fn write(
 ) -> Result<Written, JobError> {
     let Inputs { what, base, existing } = inputs;
     let recipients = &what.recipients;
-    let Snapshot { ref client, mut at, is_fixed, .. } = *snapshot;
+    let Snapshot { ref client, mut at, is_fixed, ref activity, .. } = *snapshot;
     // Temporary files are not encrypted, so they stay off a volume that is not trusted with plain text.
     let scratch_folder = if recipients.keys().is_empty() { destination.scratch_folder() } else { std::env::temp_dir() };
     let output = recipients.wrap(Measured::new(destination))?;
@@ -176,7 +181,8 @@ pub(super) async fn write(
         let mut pass = Pass {
             client: client.clone(),
             at,
-            pin: (at != snapshot.at).then(|| Pin::hold(client, at)),
+            pin: (at != snapshot.at).then(|| Pin::hold(client, at, activity)),
+            activity,
             chosen: Instant::now(),
             is_stale: what.stale,
             is_fixed: is_fixed || !changes.is_empty(),

@@ -6,16 +6,18 @@ use super::passes::{Base, Inputs, Method, Snapshot, Taken, Written, write};
 use super::{Backup, Options, Retention, unfinished, volumes};
 use crate::job::containers::known;
 use crate::job::time_of_day::real_time_ms;
-use crate::job::{Cause, JobError, Observer};
+use crate::job::{Cause, JobError, Observer, extended};
 use crate::repository::{Name, Policy, Record, Stored};
 use crate::storage::is_dash;
 use crate::storage::locations::{Storage, address};
 use crate::storage::new_file::{NewFile, PARTIAL, create_folder};
 use crate::storage::repository::Repository;
 use crate::tasks::{Context, Workers};
+use crate::volume::parse_plan;
 use phoenixmldb_client::Code;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_types::Timestamp;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -26,8 +28,8 @@ fn milliseconds(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Lists the repository. A directory is created, and relieved of what killed commands have left.
-fn open<'a>(storage: &'a Storage, folder: &'a Path) -> Result<Repository<'a>, JobError> {
+/// Lists the repository, and the plans in it. A directory is created, and relieved of what killed commands have left.
+fn open<'a>(storage: &'a Storage, folder: &'a Path) -> Result<(Repository<'a>, Vec<String>), JobError> {
     let is_local = address(folder)?.is_none();
     if is_dash(folder) || is_local && folder.is_file() {
         let why = format!("{} is not a directory", folder.display());
@@ -41,7 +43,9 @@ fn open<'a>(storage: &'a Storage, folder: &'a Path) -> Result<Repository<'a>, Jo
         // This fails for a backup that is still running.
         drop(is_local.then(|| NewFile::remove_abandoned(&folder.join(&file.name))));
     }
-    Ok(Repository::new(storage, folder, &files))
+    let is_plan = |file: &&String| parse_plan(file).is_some_and(|(archive, _)| Name::parse(archive).is_some());
+    let plans = files.iter().map(|file| &file.name).filter(is_plan).cloned().collect();
+    Ok((Repository::new(storage, folder, &files), plans))
 }
 
 /// A schedule keeps running after a disaster, against a new and empty cluster. Its backups must neither hide nor expire
@@ -73,28 +77,28 @@ struct Run<'a> {
     full_reason: Option<&'static str>,
 }
 
-/// Removes what abandoned backups of the nodes have left, and returns those that are newer than the last archive.
-async fn unfinished_runs(context: Context<'_>, repository: &Repository<'_>) -> Result<Vec<unfinished::Run>, JobError> {
-    let Context { client, storage, observer } = context;
-    let newest = repository.catalog.archives().next_back().map(|stored| stored.name.time_ms);
-    let runs = unfinished::find(storage, repository.folder, |archive| Name::parse(archive).is_some())?;
-    let incarnation = if runs.is_empty() { String::new() } else { client.get_topology().await?.incarnation };
-    let mut resumable = Vec::new();
-    for run in runs.into_iter().filter(|run| run.plan.purpose.incarnation == incarnation) {
-        let name = run.archive.file_name().and_then(|name| Name::parse(name.to_str()?));
-        let removed = if storage.is_file(&run.archive)? {
-            run.remove_plan(storage)
-        } else if run.has_expired(client).await? && !storage.is_file(&run.archive)? {
-            run.discard(storage)
-        } else {
-            resumable.extend((name.map(|name| name.time_ms) > newest).then_some(run));
-            continue;
-        };
-        if let Err(error) = removed {
-            observer.warn(&format!("warning: the files of an abandoned backup were not removed: {}", error.why));
-        }
+/// The unfinished backups that the nodes of this cluster have begun. `plans` are the names of all plans in the repository.
+async fn unfinished_runs(
+    context: Context<'_>,
+    repository: &Repository<'_>,
+    mut plans: Vec<String>,
+) -> Result<Vec<unfinished::Run>, JobError> {
+    let Context { client, storage, .. } = context;
+    let published: BTreeSet<Name> = repository.catalog.archives().map(|stored| stored.name).collect();
+    let is_unfinished = |archive: &str| Name::parse(archive).is_some_and(|name| !published.contains(&name));
+    let is_obsolete = |plan: &mut String| parse_plan(plan).is_some_and(|(archive, _)| !is_unfinished(archive));
+    let obsolete = Vec::from_iter(plans.extract_if(.., is_obsolete));
+    if !obsolete.is_empty() {
+        // If they cannot be deleted, the backups that left them have said so.
+        drop(storage.remove(repository.folder, &obsolete));
     }
-    Ok(resumable)
+    if plans.is_empty() {
+        return Ok(Vec::new());
+    }
+    let incarnation = client.get_topology().await?.incarnation;
+    let mut runs = unfinished::find(storage, repository.folder, is_unfinished)?;
+    runs.retain(|run| run.plan.purpose.incarnation == incarnation);
+    Ok(runs)
 }
 
 /// What retention has done.
@@ -105,15 +109,22 @@ enum Expiry {
 }
 
 pub(super) async fn run(backup: &Backup<'_>, folder: &Path, retention: &Retention) -> Result<Taken, JobError> {
-    let Backup { client, storage, options: what, observer } = *backup;
-    let repository = open(storage, folder)?;
-    let mut runs = match what.workers {
-        Workers::Nodes => Box::pin(unfinished_runs(backup.context(), &repository)).await?,
-        Workers::Here => Vec::new(),
-    };
+    let Backup { storage, options: what, observer, .. } = *backup;
+    let (repository, plans) = open(storage, folder)?;
+    let all_runs = Box::pin(unfinished_runs(backup.context(), &repository, plans)).await?;
+    let newest = repository.catalog.archives().next_back().map(|stored| stored.name.time_ms);
+    let time_ms = |run: &unfinished::Run| Some(Name::parse(run.archive.file_name()?.to_str()?)?.time_ms);
     let is_full = |run: &unfinished::Run| run.plan.purpose.base.is_none();
-    runs.retain(|run| is_full(run) || !retention.full);
+    let mut runs = all_runs.clone();
+    runs.retain(|run| time_ms(run) > newest && (is_full(run) || !retention.full));
     let snapshot = Box::pin(unfinished::snapshot(backup.context(), what, &runs)).await?;
+    // In a directory, a running backup has begun its archive.
+    let is_abandoned = |run: &unfinished::Run| {
+        Ok(address(folder)?.is_none() && matches!(extended(&run.archive, PARTIAL).try_exists(), Ok(false)))
+    };
+    let is_published = |run: &unfinished::Run| storage.is_file(&run.archive);
+    Box::pin(unfinished::remove_abandoned(backup.context(), what, &snapshot, &all_runs, is_abandoned, is_published))
+        .await?;
     let resumes_full = runs.iter().any(|run| run.plan.purpose.timestamp == snapshot.at && is_full(run));
     let full_reason = (retention.full || what.stale).then_some("it was requested");
     let full_reason = full_reason.or(resumes_full.then_some("it was begun as one"));
@@ -123,7 +134,7 @@ pub(super) async fn run(backup: &Backup<'_>, folder: &Path, retention: &Retentio
         Ok(Expiry::Deleted(backups)) => return Ok(Taken { expired: Some(backups), ..taken }),
         // The backup that was just taken depends on the damaged one.
         Ok(Expiry::Blocked(damage)) => {
-            run.snapshot = Snapshot::choose(client, what).await?;
+            run.snapshot = Snapshot::choose(backup.context(), what).await?;
             run.full_reason.get_or_insert("the last one is damaged");
             let why = format!("{damage}; a new full backup was taken, and nothing was deleted");
             let next = "check the storage; to find other damage, run backup verify with --all";
@@ -297,7 +308,9 @@ impl Run<'_> {
         }
         let found = match (self.what.workers, record.volumes.is_empty()) {
             (Workers::Here, true) => {
-                collect(&self.snapshot.client, record, &self.what.containers, self.snapshot.at).await?.map(Method::Feed)
+                collect(&self.snapshot.client, record, &self.what.containers, self.snapshot.at, &self.snapshot.activity)
+                    .await?
+                    .map(Method::Feed)
             }
             (Workers::Nodes, false) => {
                 // The backups in between were examined when they were the last one.

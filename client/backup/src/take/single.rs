@@ -6,14 +6,17 @@ use super::passes::{Base, Inputs, Method, Snapshot, Taken, Written, write};
 use super::{Backup, Options, unfinished, volumes};
 use crate::job::containers::known;
 use crate::job::{Cause, JobError};
+use crate::limits::ABANDONED_AFTER_MS;
 use crate::repository::Record;
 use crate::storage::locations::{Destination, Storage, address};
 use crate::storage::new_file::NewFile;
 use crate::storage::origin::open_file;
 use crate::storage::pipes::is_dash;
 use crate::tasks::Workers;
+use crate::volume::has_written;
 use crate::{Archive, Input};
 use phoenixmldb_client::Client;
+use phoenixmldb_types::Timestamp;
 use std::path::Path;
 
 /// The backup at `to`, if the command would replace one.
@@ -77,7 +80,7 @@ async fn based_on(archive: Archive<Input>, snapshot: &Snapshot, what: &Options) 
         _ if what.workers == Workers::Nodes => None,
         // Only a comparison can move to a later snapshot.
         Some(_) => None,
-        None => collect(&snapshot.client, &record, &what.containers, snapshot.at).await?.ok(),
+        None => collect(&snapshot.client, &record, &what.containers, snapshot.at, &snapshot.activity).await?.ok(),
     };
     Ok(Base { record, method: changes.map_or_else(|| Method::Comparison(Box::new(archive)), Method::Feed) })
 }
@@ -112,13 +115,25 @@ pub(super) async fn run(backup: &Backup<'_>, to: &Path, base: Option<Archive<Inp
     }
     let mut destination = storage.create(to, what.overwrite)?;
     let replaced = existing(storage, to, what)?;
-    let mut runs = Vec::new();
+    let mut all_runs = Vec::new();
     if has_volumes {
-        volumes::check_folder(storage, to, &replaced.as_ref().map(Existing::volumes).unwrap_or_default())?;
-        runs = volumes::runs_of(storage, to)?;
-        runs.retain(|run| run.plan.purpose.base.as_deref() == base.as_ref().map(Archive::sha256));
+        let published = replaced.as_ref().map(Existing::volumes).unwrap_or_default();
+        volumes::check_folder(storage, to, &published)?;
+        all_runs = volumes::runs_of(storage, to)?;
+        all_runs.retain(|run| !has_written(&run.name, &published));
     }
+    let mut runs = all_runs.clone();
+    runs.retain(|run| run.plan.purpose.base.as_deref() == base.as_ref().map(Archive::sha256));
     let snapshot = Box::pin(unfinished::snapshot(backup.context(), what, &runs)).await?;
+    let is_alone = destination.is_locked();
+    let is_abandoned = |run: &unfinished::Run| {
+        Ok(is_alone || Timestamp(snapshot.at).ms_since(Timestamp(run.plan.purpose.timestamp)) > ABANDONED_AFTER_MS)
+    };
+    let is_published = |run: &unfinished::Run| {
+        Ok(existing(storage, to, what)?.is_some_and(|existing| has_written(&run.name, &existing.volumes())))
+    };
+    Box::pin(unfinished::remove_abandoned(backup.context(), what, &snapshot, &all_runs, is_abandoned, is_published))
+        .await?;
     let base = match base {
         Some(archive) => Some(Box::pin(based_on(archive, &snapshot, what)).await?),
         None => None,

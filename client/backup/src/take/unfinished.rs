@@ -2,8 +2,8 @@
 
 use super::Options;
 use super::passes::Snapshot;
+use crate::job::JobError;
 use crate::job::time_of_day::time;
-use crate::job::{Cause, JobError};
 use crate::storage::locations::{Storage, address};
 use crate::tasks::Context;
 use crate::volume::{PLAN, parse_plan, run_of};
@@ -11,7 +11,6 @@ use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_types::HashRange;
-use ring::rand::SystemRandom;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
@@ -41,12 +40,6 @@ pub(super) struct Run {
     pub(super) archive: PathBuf,
     pub(super) name: String,
     pub(super) plan: Plan,
-}
-
-pub(super) fn random_name() -> Result<String, JobError> {
-    let random = ring::rand::generate::<[u8; 8]>(&SystemRandom::new());
-    let random = random.map_err(|_| JobError::new(Cause::Failed, "the system supplies no random numbers"))?;
-    Ok(crate::hexadecimal(&random.expose()))
 }
 
 /// The directory or prefix of a file, as every machine that shares it can name it.
@@ -95,7 +88,7 @@ impl Run {
         self.remove_plan(storage)
     }
 
-    /// Whether the cluster no longer has its snapshot. A running backup pins that, so the run has been abandoned.
+    /// Whether the cluster no longer has its snapshot. A backup that makes progress pins that, so the run cannot finish.
     pub(super) async fn has_expired(&self, client: &Client) -> Result<bool, JobError> {
         for container in client.list_containers(false).await? {
             let options = ListOptions {
@@ -115,10 +108,34 @@ impl Run {
     }
 }
 
+/// Removes the runs that no command can finish, so that their volumes do not take the space that this backup needs.
+/// `is_abandoned` tells that of a run whose snapshot is still retained.
+pub(super) async fn remove_abandoned(
+    context: Context<'_>,
+    what: &Options,
+    snapshot: &Snapshot,
+    runs: &[Run],
+    is_abandoned: impl Fn(&Run) -> Result<bool, JobError>,
+    is_published: impl Fn(&Run) -> Result<bool, JobError>,
+) -> Result<(), JobError> {
+    for run in runs.iter().filter(|run| !what.resume || run.plan.purpose.timestamp != snapshot.at) {
+        // In this order, because the run may be published at any time.
+        let is_over = is_abandoned(run)? || run.has_expired(context.client).await?;
+        if is_over
+            && !is_published(run)?
+            && let Err(error) = run.discard(context.storage)
+        {
+            context.observer.warn(&format!("warning: the files of abandoned backups were not removed: {}", error.why));
+            break;
+        }
+    }
+    Ok(())
+}
+
 /// The snapshot of the newest of these runs that can be continued, or else a new one.
 pub(super) async fn snapshot(context: Context<'_>, what: &Options, runs: &[Run]) -> Result<Snapshot, JobError> {
     if !what.resume {
-        return Snapshot::choose(context.client, what).await;
+        return Snapshot::choose(context, what).await;
     }
     let incarnation = context.client.get_topology().await?.incarnation;
     for run in runs {
@@ -129,12 +146,12 @@ pub(super) async fn snapshot(context: Context<'_>, what: &Options, runs: &[Run])
             && what.at.is_none_or(|at| at == purpose.timestamp);
         if is_same && !run.has_expired(context.client).await? {
             context.observer.note(&format!("resuming the backup of {}", time(purpose.timestamp)));
-            return Snapshot::resumed(context.client, what, purpose.timestamp).await;
+            return Snapshot::resumed(context, what, purpose.timestamp).await;
         }
     }
     context.observer.note(match runs {
         [] => "there is no unfinished backup to resume; taking a new one",
         _ => "the unfinished backup has expired, or has other containers or keys; taking a new one",
     });
-    Snapshot::choose(context.client, what).await
+    Snapshot::choose(context, what).await
 }

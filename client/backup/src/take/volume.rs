@@ -180,6 +180,7 @@ impl WriteVolume {
             client,
             at,
             pin: None,
+            activity: storage.activity(),
             chosen: Instant::now(),
             is_stale: false,
             // All volumes have to show the same snapshot.

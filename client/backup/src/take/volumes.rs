@@ -6,9 +6,10 @@ use super::containers::{Containers, Wanted};
 use super::pass::{End, renamed};
 use super::passes::{Base, Inputs, Method, Snapshot, Written, source};
 use super::pin::Pin;
-use super::unfinished::{self, Plan, Purpose, Run, absolute, parent, random_name};
+use super::unfinished::{self, Plan, Purpose, Run, absolute, parent};
 use super::volume::{HashVolume, Known, RECEIPT, Receipt, WriteVolume, Wrote};
 use crate::job::containers::known;
+use crate::job::random::random_name;
 use crate::job::{Cause, JobError, Stage};
 use crate::manifest::{History, SavedRules};
 use crate::storage::Storage;
@@ -114,7 +115,7 @@ impl Order<'_> {
     ) -> Result<Result<(), Untold>, JobError> {
         let Plan { purpose, ranges, .. } = &self.run.plan;
         let listed_base = self.base.filter(|_| purpose.lists_base).map(|base| &base.record);
-        let _pin = listed_base.map(|record| Pin::hold(context.client, record.timestamp));
+        let _pin = listed_base.map(|record| Pin::hold(context.client, record.timestamp, context.storage.activity()));
         let volumes = (0..ranges.len()).filter(|volume| !receipts.contains_key(&ranges[*volume])).collect();
         let tasks = Tasks { stage: Stage::Read, documents: 0, volumes, task: |attempt| self.task(attempt) };
         for wrote in Workers::Nodes.run(context, tasks).await? {
@@ -186,6 +187,8 @@ async fn write_volumes(
     let completed = order.complete(context, &mut receipts).await;
     let is_useless = match &completed {
         Ok(completed) => completed.is_err(),
+        // The directory may be full, and other backups need the space.
+        Err(JobError { cause: Cause::Storage, .. }) if address(&run.archive)?.is_none() => true,
         Err(_) => finished(context.storage, run, wanted).is_ok_and(|receipts| receipts.is_empty()),
     };
     if is_useless && let Err(error) = run.discard(context.storage) {
@@ -267,15 +270,11 @@ pub(super) async fn write(
     Ok(Ok(Written { manifest, cluster, file_bytes: stored.bytes(), file_sha256: stored.sha256(), missing }))
 }
 
-/// The runs whose files a new archive may remove: the unfinished ones, and that of the archive which it replaces.
-fn replaceable(runs: &[Run], replaced: &[Volume]) -> BTreeSet<String> {
-    let finished = replaced.iter().filter_map(|volume| run_of(&volume.file).map(str::to_owned));
-    runs.iter().map(|run| run.name.clone()).chain(finished).collect()
-}
-
 /// Error: the directory of volumes belongs to an archive that has been moved without it.
 pub(super) fn check_folder(storage: &Storage, archive: &Path, replaced: &[Volume]) -> Result<(), JobError> {
-    let known = replaceable(&runs_of(storage, archive)?, replaced);
+    let planned = runs_of(storage, archive)?;
+    let finished = replaced.iter().filter_map(|volume| run_of(&volume.file));
+    let known: BTreeSet<&str> = planned.iter().map(|run| run.name.as_str()).chain(finished).collect();
     let is_foreign = |file: &str| !file.ends_with(PARTIAL) && run_of(file).is_some_and(|run| !known.contains(run));
     if !storage.volume_files(archive)?.iter().any(|file| is_foreign(&file.name)) {
         return Ok(());
@@ -287,12 +286,14 @@ pub(super) fn check_folder(storage: &Storage, archive: &Path, replaced: &[Volume
 }
 
 /// Removes what a published archive has made obsolete: receipts, plans, and the volumes of failed attempts and of its predecessor.
+/// Other runs may still be going on.
 pub(super) fn tidy(context: Context<'_>, archive: &Path, volumes: &[Volume], replaced: &[Volume]) {
     let Context { storage, observer, .. } = context;
     let listed = BTreeSet::from_iter(volumes.iter().map(|volume| volume.file.as_str()));
+    let known: BTreeSet<&str> = volumes.iter().chain(replaced).filter_map(|volume| run_of(&volume.file)).collect();
     let remove = || {
-        let runs = runs_of(storage, archive)?;
-        let known = replaceable(&runs, replaced);
+        let mut runs = runs_of(storage, archive)?;
+        runs.retain(|run| known.contains(run.name.as_str()));
         let is_obsolete = |file: &str| !listed.contains(file) && run_of(file).is_some_and(|run| known.contains(run));
         storage.remove_volumes(archive, is_obsolete)?;
         runs.iter().try_for_each(|run| run.remove_plan(storage))

@@ -2,11 +2,13 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | `nodes` | hands tasks to the nodes, and to another one when a node fails |
+//! | `assignments` | decides which node gets which volume, and when one is given up; pure |
+//! | `nodes` | sends the tasks to the nodes, and follows them |
 //! | `outcome` | how a task has ended, on its way from a node |
 //! | `tallies` | adds up the progress of the tasks |
 //! | `task` | what a task is, and what it works with |
 
+mod assignments;
 mod nodes;
 pub(crate) mod outcome;
 mod tallies;

@@ -1,57 +1,43 @@
 //! Hands the tasks to the data nodes. A task whose node fails goes to another one, and the node gets tasks again when it is back.
 
+use super::assignments::Assignments;
 use super::outcome::{Failure, Kind};
 use super::tallies::Tallies;
 use super::task::{Attempt, Context, VolumeTask};
 use crate::job::{Cause, JobError, Observer, POLL, Tally};
-use crate::limits::{NODE_REST_MS, VOLUME_ATTEMPTS_MAX};
-use futures::stream::{BoxStream, FuturesUnordered};
+use futures::stream::{self, BoxStream, SelectAll};
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_client::admin_v1::Topology;
 use phoenixmldb_client::v1::{RunVolumeTaskRequest, RunVolumeTaskResponse};
-use phoenixmldb_client::{ClientError, Code};
+use phoenixmldb_client::{Client, ClientError, Code};
+use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, MissedTickBehavior};
 
 struct Node {
     name: String,
     address: String,
-    /// One, until the node has told.
-    tasks_max: AtomicU32,
-    /// Tasks that it has confirmed, and not finished.
-    working: AtomicU32,
 }
 
-/// What the scheduler knows of a node.
-#[derive(Clone, Copy)]
-struct Load {
-    assigned: u32,
-    /// `None`: it cannot take part in this job.
-    rests_until: Option<Instant>,
-}
-
-struct Waiting {
-    attempt: Attempt,
-    /// The name of the node that leads its documents.
-    leader: Option<String>,
-}
-
-enum End<O> {
-    Finished(O),
+/// What is heard of an attempt.
+enum Event {
     /// The task has not begun.
     TurnedAway(ClientError),
-    Failed(Failure),
+    Accepted {
+        tasks_max: u32,
+    },
+    Advanced {
+        documents: u64,
+        bytes: u64,
+    },
+    /// The node is connected, and does not report its progress promptly.
+    Alive,
+    /// The outcome in JSON, unless the stream has broken off.
+    Ended(Option<String>),
 }
 
 fn data_nodes(context: Context<'_>, topology: &Topology) -> Vec<Node> {
-    let node = |name: &String, address: &String| Node {
-        name: name.clone(),
-        address: address.clone(),
-        tasks_max: AtomicU32::new(1),
-        working: AtomicU32::new(0),
-    };
+    let node = |name: &String, address: &String| Node { name: name.clone(), address: address.clone() };
     let options = context.client.options();
     let advertised = topology.nodes.iter().filter(|known| known.data && !options.no_discovery);
     // Behind a port mapping, only the given addresses work. One that leads to a busy node is merely turned away.
@@ -61,10 +47,11 @@ fn data_nodes(context: Context<'_>, topology: &Topology) -> Vec<Node> {
     advertised.chain(given.map(|address| node(address, address))).collect()
 }
 
-fn leader_of(task: &impl VolumeTask, topology: &Topology) -> Option<String> {
+/// The place of the node that leads the documents of a task.
+fn leader_of(task: &impl VolumeTask, topology: &Topology, nodes: &[Node]) -> Option<usize> {
     let hash = task.range()?.first;
     let shard = topology.shards.iter().find(|shard| (shard.hash_first..=shard.hash_last).contains(&hash))?;
-    Some(shard.leader.clone())
+    nodes.iter().position(|node| node.name == shard.leader)
 }
 
 fn request<T: VolumeTask>(context: Context<'_>, task: &T) -> Result<RunVolumeTaskRequest, JobError> {
@@ -76,61 +63,38 @@ fn request<T: VolumeTask>(context: Context<'_>, task: &T) -> Result<RunVolumeTas
     })
 }
 
-type Responses = BoxStream<'static, Result<RunVolumeTaskResponse, ClientError>>;
-
-/// Returns the outcome in JSON, unless the stream breaks off.
-async fn follow(mut responses: Responses, observer: impl Observer, zero: Tally) -> Option<String> {
-    while let Some(Ok(RunVolumeTaskResponse { documents, bytes, outcome, .. })) = responses.next().await {
-        if !outcome.is_empty() {
-            return Some(outcome);
+/// Sends a task. Dropping the stream cancels it.
+fn call<'a>(client: &'a Client, address: &'a str, request: RunVolumeTaskRequest) -> BoxStream<'a, Event> {
+    let begin = async move {
+        let mut responses = client.run_volume_task(address, request).await?;
+        Ok::<_, ClientError>((responses.try_next().await?.unwrap_or_default(), responses))
+    };
+    let event = |response: Result<RunVolumeTaskResponse, ClientError>| match response {
+        Ok(RunVolumeTaskResponse { documents, bytes, outcome, .. }) if outcome.is_empty() => {
+            Event::Advanced { documents, bytes }
         }
-        observer.progress(Tally { documents, bytes, ..zero });
-    }
-    None
+        response => Event::Ended(response.ok().map(|last| last.outcome)),
+    };
+    let follow = move |begun: Result<(RunVolumeTaskResponse, BoxStream<'static, _>), ClientError>| match begun {
+        Ok((RunVolumeTaskResponse { tasks_max, reports_progress, .. }, responses)) => {
+            let events = responses.map(event).chain(stream::iter([Event::Ended(None)]));
+            let signs = stream::repeat(()).take(if reports_progress { 0 } else { usize::MAX });
+            let signs = signs.then(|()| tokio::time::sleep(POLL)).map(|()| Event::Alive);
+            stream::iter([Event::Accepted { tasks_max }]).chain(stream::select(events, signs)).boxed()
+        }
+        Err(error) => stream::iter([Event::TurnedAway(error)]).boxed(),
+    };
+    stream::once(begin).flat_map(follow).boxed()
 }
 
-impl Node {
-    async fn call<T: VolumeTask>(
-        &self,
-        context: Context<'_>,
-        request: RunVolumeTaskRequest,
-        observer: impl Observer + Send,
-        zero: Tally,
-    ) -> End<T::Output> {
-        let begin = async {
-            let mut responses = context.client.run_volume_task(&self.address, request).await?;
-            Ok((responses.try_next().await?.map_or(1, |first| first.tasks_max), responses))
-        };
-        let after = context.client.options().request_timeout;
-        let responses = match timeout(after, begin).await {
-            Ok(Ok((tasks_max, responses))) => {
-                self.tasks_max.store(tasks_max.max(1), Ordering::Relaxed);
-                responses
-            }
-            Ok(Err(error)) => return End::TurnedAway(error),
-            Err(_) => return End::TurnedAway(ClientError::Timeout { after, tried: Vec::new() }),
-        };
-        self.working.fetch_add(1, Ordering::Relaxed);
-        let outcome = follow(responses, observer, zero).await;
-        self.working.fetch_sub(1, Ordering::Relaxed);
-        let parse = |outcome: String| {
-            let unreadable = |error| JobError::new(Cause::Failed, format!("its result is unreadable: {error}"));
-            serde_json::from_str::<Result<T::Output, Failure>>(&outcome).map_err(unreadable)
-        };
-        let outcome = outcome.ok_or_else(|| Failure {
-            kind: Kind::Unavailable,
-            why: "the node has stopped, or its connection was lost".to_owned(),
-            next: "see the log of the node".to_owned(),
-        });
-        match outcome.and_then(|outcome| parse(outcome)?) {
-            Ok(output) => End::Finished(output),
-            Err(failure) => End::Failed(failure),
-        }
-    }
-
-    fn named(&self, failure: Failure) -> Failure {
-        Failure { why: format!("{}: {}", self.name, failure.why), ..failure }
-    }
+fn parse<O: DeserializeOwned>(outcome: Option<String>) -> Result<O, Failure> {
+    let outcome = outcome.ok_or_else(|| Failure {
+        kind: Kind::Unavailable,
+        why: "the node has stopped, or its connection was lost".to_owned(),
+        next: "see the log of the node".to_owned(),
+    })?;
+    let unreadable = |error| JobError::new(Cause::Failed, format!("its result is unreadable: {error}"));
+    serde_json::from_str::<Result<O, Failure>>(&outcome).map_err(unreadable)?
 }
 
 /// A node of an earlier release demands `admin` for a call that it does not know.
@@ -150,95 +114,104 @@ pub(super) async fn run<T: VolumeTask>(
     volumes: Vec<usize>,
     task: &(impl Fn(Attempt) -> T + Sync),
 ) -> Result<Vec<T::Output>, JobError> {
-    let topology = context.client.get_topology().await?;
+    let Context { client, storage, observer } = context;
+    let topology = client.get_topology().await?;
     let nodes = data_nodes(context, &topology);
-    let mut loads = vec![Load { assigned: 0, rests_until: Some(Instant::now()) }; nodes.len()];
-    let waiting = |attempt| Waiting { attempt, leader: leader_of(&task(attempt), &topology) };
-    let mut queue = Vec::from_iter(volumes.into_iter().map(|volume| waiting(Attempt { volume, number: 1 })));
-    let mut running = FuturesUnordered::new();
+    let names = nodes.iter().map(|node| node.name.clone()).collect();
+    let with_leader = |volume| (volume, leader_of(&task(Attempt { volume, number: 1 }), &topology, &nodes));
+    let volumes = volumes.into_iter().map(with_leader).collect();
+    let mut job = Assignments::new(names, volumes, client.options().request_timeout, T::MAY_OVERLAP, Instant::now());
+    let mut events = SelectAll::new();
+    let mut calls = BTreeMap::<Attempt, stream::AbortHandle>::new();
+    let mut ticks = tokio::time::interval(POLL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut outputs = Vec::new();
-    let mut refusals: Vec<Failure> = Vec::new();
-    let mut last_failure: Option<Failure> = None;
-    let mut active_at = Instant::now();
     let mut has_waited = false;
-    while !queue.is_empty() || !running.is_empty() {
-        // First each node takes what it leads, so that no other node takes that away from it.
-        for takes_any in [false, true] {
-            for (place, (node, load)) in nodes.iter().zip(&mut loads).enumerate() {
-                let is_suitable = |next: &Waiting| takes_any || next.leader.as_ref() == Some(&node.name);
-                while load.assigned < node.tasks_max.load(Ordering::Relaxed)
-                    && load.rests_until.is_some_and(|until| until <= Instant::now())
-                    && let Some(position) = queue.iter().position(is_suitable)
-                {
-                    let Waiting { attempt, .. } = queue.remove(position);
-                    let request = request(context, &task(attempt))?;
-                    let call = node.call::<T>(context, request, tallies.of(attempt.volume), tallies.zero);
-                    running.push(async move { (place, attempt, call.await) });
-                    load.assigned += 1;
-                }
-            }
-        }
-        if nodes.iter().any(|node| node.working.load(Ordering::Relaxed) > 0) {
-            active_at = Instant::now();
-        }
-        if refusals.len() == nodes.len() || active_at.elapsed() > context.client.options().request_timeout {
-            let silence =
-                || JobError::new(Cause::Timeout, "no data node has accepted a task").next("phoenixmldb-cluster status");
-            let last = refusals.pop().or(last_failure);
-            refusals.retain(|other| last.as_ref().is_none_or(|last| last.next != other.next));
-            warn_of(context.observer, refusals);
-            return Err(last.map_or_else(silence, JobError::from));
-        }
-        let (place, attempt, end) = tokio::select! {
-            Some(ended) = running.next() => ended,
-            () = tokio::time::sleep(POLL) => continue,
+    while !job.is_finished() {
+        let heard = tokio::select! {
+            // Silence counts only when nothing is left to read.
+            biased;
+            Some(heard) = events.next() => Some(heard),
+            _ = ticks.tick() => None,
         };
-        let node = &nodes[place];
-        let load = &mut loads[place];
-        load.assigned -= 1;
-        let mut repeated = attempt;
-        match end {
-            End::Finished(output) if T::ends_job(&output) => return Ok(vec![output]),
-            End::Finished(output) => {
-                outputs.push(output);
-                active_at = Instant::now();
-                continue;
-            }
-            End::Failed(failure) if !failure.is_transient() || attempt.number == VOLUME_ATTEMPTS_MAX => {
-                return Err(node.named(failure).into());
-            }
-            End::Failed(failure) => {
-                let failure = node.named(failure);
-                context.observer.note(&format!("repeating volume {}: {}", attempt.volume + 1, failure.why));
-                last_failure = Some(failure);
-                active_at = Instant::now();
-                repeated.number += 1;
-            }
-            End::TurnedAway(error) if error.code() == Some(Code::Overloaded) => {
-                active_at = Instant::now();
-                if running.is_empty() && !std::mem::replace(&mut has_waited, true) {
-                    context.observer.note(&format!("waiting for {}: {error}", node.name));
+        let now = Instant::now();
+        if let Some((attempt, event)) = heard {
+            let Some(node) = job.node_of(attempt).map(str::to_owned) else { continue };
+            let named = |failure: Failure| Failure { why: format!("{node}: {}", failure.why), ..failure };
+            match event {
+                Event::Accepted { tasks_max } => job.accepted(attempt, tasks_max as usize, now),
+                Event::Advanced { .. } | Event::Alive => {
+                    if let Event::Advanced { documents, bytes } = event {
+                        tallies.of(attempt.volume).progress(Tally { documents, bytes, ..tallies.zero });
+                    }
+                    job.advanced(attempt, now);
+                    storage.activity().advance();
+                    continue;
                 }
-            }
-            End::TurnedAway(error) => match node.named(explained(error)) {
-                failure if failure.is_transient() => last_failure = Some(failure),
-                failure => {
-                    // A file that this process cannot see either is not the fault of the node.
-                    task(attempt).paths().first().map(|path| context.storage.check_volume(path)).transpose()?;
-                    refusals.extend(load.rests_until.take().map(|_| failure));
+                Event::Ended(outcome) => match parse(outcome).map_err(named) {
+                    Ok(output) if T::ends_job(&output) => return Ok(vec![output]),
+                    Ok(output) => {
+                        outputs.push(output);
+                        job.finished(attempt, now);
+                        storage.activity().advance();
+                    }
+                    Err(failure) => {
+                        let note = format!("repeating volume {}: {}", attempt.volume + 1, failure.why);
+                        job.failed(attempt, failure, now)?;
+                        if !job.is_hopeless(now) {
+                            observer.note(&note);
+                        }
+                    }
+                },
+                Event::TurnedAway(error) if error.code() == Some(Code::Overloaded) => {
+                    job.turned_away(attempt, None, now);
+                    if job.is_idle() && !std::mem::replace(&mut has_waited, true) {
+                        observer.note(&format!("waiting for {node}: {error}"));
+                    }
                 }
-            },
+                Event::TurnedAway(error) => match named(explained(error)) {
+                    failure if failure.is_transient() => job.turned_away(attempt, Some(failure), now),
+                    failure => {
+                        // A file that this process cannot see either is not the fault of the node.
+                        task(attempt).paths().first().map(|path| storage.check_volume(path)).transpose()?;
+                        job.refused(attempt, failure, now);
+                    }
+                },
+            }
+        } else {
+            for Failure { why, next, .. } in job.check_stalls(now) {
+                observer.warn(&format!("warning: {why}; {next}"));
+            }
         }
-        load.rests_until = load.rests_until.map(|_| Instant::now() + Duration::from_millis(NODE_REST_MS));
-        // At the front, so that a lasting fault ends the job before every other volume has met it too.
-        queue.insert(0, waiting(repeated));
+        calls.extract_if(.., |attempt, _| job.node_of(*attempt).is_none()).for_each(|(_, call)| call.abort());
+        for (node, attempt) in job.assign(now) {
+            let (call, handle) =
+                stream::abortable(call(client, &nodes[node].address, request(context, &task(attempt))?));
+            events.push(call.map(move |event| (attempt, event)).boxed());
+            calls.insert(attempt, handle);
+        }
+        storage.activity().set_volumes(job.progress());
+        if !job.is_finished() && job.is_hopeless(now) {
+            return Err(give_up(observer, job));
+        }
     }
-    warn_of(context.observer, refusals);
+    warn_of(observer, job.exclusions);
     Ok(outputs)
+}
+
+/// The error of a job that no node can finish. Other causes than its own become warnings.
+fn give_up(observer: &dyn Observer, job: Assignments) -> JobError {
+    let Assignments { mut exclusions, last_failure, .. } = job;
+    let Some(last) = exclusions.pop().or(last_failure) else {
+        return JobError::new(Cause::Timeout, "no data node has accepted a task").next("phoenixmldb-cluster status");
+    };
+    exclusions.retain(|other| other.next != last.next);
+    warn_of(observer, exclusions);
+    last.into()
 }
 
 fn warn_of(observer: &dyn Observer, refusals: Vec<Failure>) {
     for Failure { why, next, .. } in refusals {
-        observer.warn(&format!("warning: a node took no part: {why}; {next}"));
+        observer.warn(&format!("warning: a node took no further part: {why}; {next}"));
     }
 }

@@ -20,7 +20,7 @@ pub struct Context<'a> {
     pub observer: &'a dyn Observer,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Attempt {
     pub(crate) volume: usize,
     /// From 1. An earlier attempt may still be running on a node that no longer responds.
@@ -30,6 +30,9 @@ pub(crate) struct Attempt {
 pub(crate) trait VolumeTask: Serialize + Send + Sync {
     /// Its name in a request.
     const KIND: &'static str;
+
+    /// Whether a second attempt may run beside one that has stalled.
+    const MAY_OVERLAP: bool = true;
 
     type Output: Serialize + DeserializeOwned + Send;
 

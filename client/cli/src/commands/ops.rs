@@ -25,7 +25,7 @@ const REPORT_DELAY: Duration = Duration::from_secs(1);
 
 /// List, wait for or cancel background operations
 ///
-/// Background operations include node removal, rebuilds, maintenance, rebalancing, splits, index builds and the erasure of purged data.
+/// Background operations include node removal, rebuilds, maintenance, rebalancing, splits, index builds, backups and erasures.
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -184,6 +184,7 @@ fn end(cluster: &ClusterSnapshot, id: &str) -> Option<End> {
         Some(("remove", node)) => End::Done(format!("{node} is not a member")),
         Some(("rebuild", node)) => End::Done(format!("no replicas of {node} are being rebuilt")),
         Some(("index", container)) => End::Done(format!("no index of {container} is being built")),
+        Some(("backup", _)) => End::Done(format!("{id} is not running; its command reports whether it has succeeded")),
         Some(("maintenance", node)) => {
             End::Undone(format!("{node} is in service: its maintenance has ended or never started"))
         }
@@ -213,7 +214,7 @@ fn has_reports_since(cluster: &ClusterSnapshot, span: Duration) -> bool {
 }
 
 fn check(id: &str) -> Result<(), CliError> {
-    let is_about_one = ["remove-", "rebuild-", "maintenance-", "index-"]
+    let is_about_one = ["remove-", "rebuild-", "maintenance-", "index-", "backup-"]
         .iter()
         .any(|kind| id.len() > kind.len() && id.starts_with(kind));
     if is_about_one || ["rebalance", "split", "copies", "erase", "migrate"].contains(&id) {
@@ -221,7 +222,7 @@ fn check(id: &str) -> Result<(), CliError> {
     }
     let why = format!(
         "{id:?} is not an operation ID; expected remove-NODE, rebuild-NODE, maintenance-NODE, index-CONTAINER, \
-         rebalance, split, copies, erase or migrate"
+         backup-ID, rebalance, split, copies, erase or migrate"
     );
     Err(CliError::usage(why).next("phoenixmldb-cluster ops ls"))
 }
@@ -326,6 +327,9 @@ async fn cancel(out: &Out, client: &Client, id: &str, limit: Duration) -> Result
             "queries cannot use outdated indexes and columns until they are rebuilt".to_owned(),
             "to pause the indexes of one container: phoenixmldb-cluster ops cancel index-CONTAINER".to_owned(),
         ),
+        OperationKind::Backup => {
+            refuse(format!("a command runs this backup: it was {}", known.warning), "stop that command".to_owned())
+        }
         OperationKind::Copies => refuse(
             "the operation results from the configured replication factor".to_owned(),
             "phoenixmldb-cluster config set sharding.replicationFactor=NUMBER".to_owned(),

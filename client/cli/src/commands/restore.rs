@@ -11,6 +11,7 @@ use crate::output::Out;
 use crate::table::table;
 use futures::TryFutureExt;
 use phoenixmldb_backup::Manifest;
+use phoenixmldb_backup::job::Observer;
 use phoenixmldb_backup::restore::{self, Done, Options, Selection, Target};
 use phoenixmldb_backup::storage::{check_one_input, shown};
 use phoenixmldb_backup::tasks::{Context, Workers};
@@ -141,12 +142,12 @@ fn tell_plan(out: &Out, manifest: &Manifest, targets: &[Target]) -> Result<Exit,
 }
 
 fn tell(out: &Out, done: Done, took: Duration) -> Result<Exit, CliError> {
-    let Done { containers, documents, bytes, there, refused, named, missing, .. } = done;
+    let Done { containers, documents, bytes, there, refused, named, missing, warnings, .. } = done;
     if out.json() {
         let named: Vec<_> = named.iter().map(|(what, why)| json!({ "what": what, "why": why })).collect();
         out.value(
             "Restore",
-            &json!({ "containers": containers, "documents": documents, "bytes": bytes, "there": there, "refused": refused, "named": named }),
+            &json!({ "containers": containers, "documents": documents, "bytes": bytes, "there": there, "refused": refused, "named": named, "warnings": warnings }),
         )?;
     } else {
         named.iter().for_each(|(what, why)| out.note(&format!("rejected: {what}: {why}")));
@@ -156,6 +157,7 @@ fn tell(out: &Out, done: Done, took: Duration) -> Result<Exit, CliError> {
         let (documents, containers) = (plural(documents as usize, "document"), plural(containers, "container"));
         out.line(&format!("{documents} in {containers} restored, {size} in {ms} ms{before}{lost}"))?;
     }
+    warnings.iter().for_each(|warning| out.warn(&format!("warning: {warning}")));
     if !missing.is_empty() {
         let why = format!("the documents were restored, but {}", missing.join("; "));
         return Err(CliError::new(Exit::Partial, why)

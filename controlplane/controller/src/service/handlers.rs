@@ -166,6 +166,7 @@ impl ControlService for ControlRpc {
             link_faults: known_faults(request.link_faults),
             missed_peers: known_faults(request.missed_peers),
             incidents: request.incidents,
+            backups: request.backups.into_iter().flat_map(phoenixmldb_proto::v1::BackupReport::decode).collect(),
             corruption: request.corruption,
             is_repairing: request.is_repairing,
             repair_obstacle: request.repair_obstacle,

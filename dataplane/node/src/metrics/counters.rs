@@ -6,6 +6,7 @@
 use crate::error::{check_memory, status};
 use crate::limits::PUT_COPIES_MAX;
 use crate::memory::{puts_bytes_max, write_bytes_max};
+use crate::metrics::backups::BackupReports;
 use parking_lot::{Mutex, RwLock};
 use phoenixmldb_coordinator::{CoordinatorError, Summary};
 use phoenixmldb_proto::PublicError;
@@ -120,6 +121,7 @@ counters! {
         shards_touched_sum: AtomicU64,
         shard_requests: RwLock<BTreeMap<ShardId, Arc<AtomicU64>>>,
         puts: PutMemory,
+        backups: BackupReports,
     }
 
     stale_reads: counter "phoenixmldb_stale_reads_total",
@@ -170,6 +172,10 @@ pub(crate) fn increment(counter: &AtomicU64) {
 }
 
 impl NodeCounters {
+    pub(crate) const fn backups(&self) -> &BackupReports {
+        &self.backups
+    }
+
     /// Serves a request, and counts it and the time it took. A panic becomes an error of this request: otherwise the
     /// client would take the node for lost and send the same request to the next node.
     pub(crate) async fn observe<T>(

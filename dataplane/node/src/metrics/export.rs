@@ -12,6 +12,7 @@ use phoenixmldb_engine::Engine;
 use phoenixmldb_executor::Executor;
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::{ContainerCount, GroupReport};
+use phoenixmldb_proto::v1::BackupReport;
 use phoenixmldb_raft::{LATENCY_BOUNDS_US, Latencies};
 use phoenixmldb_runtime::admission::{AdmissionStatus, QueryAdmission};
 use phoenixmldb_runtime::jobs::JobStatus;
@@ -142,6 +143,13 @@ impl NodeMetrics {
             reports.insert(GroupId::shard(shard), report);
         }
         (load, reports)
+    }
+
+    /// The backups that have lately reported to this node.
+    #[must_use]
+    pub fn backups(&self) -> Vec<BackupReport> {
+        let now_ms = self.clock.wall_ms();
+        self.counters.backups().current(tokio::time::Instant::now(), now_ms)
     }
 
     /// The corrupt data that this node has found since it started or replaced its database.

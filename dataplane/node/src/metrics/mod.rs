@@ -5,8 +5,10 @@
 //! | [`counters`] | counters of this process; a new counter is one row of the table there |
 //! | [`document_counts`] | documents and bytes of each shard, counted in the background |
 //! | [`sliding_window`] | rates per second from counters |
+//! | `backups` | the backups that report to this node |
 //! | [`export`] | the metrics page, and the load that heartbeats carry |
 
+pub(crate) mod backups;
 pub mod counters;
 pub mod document_counts;
 pub mod export;

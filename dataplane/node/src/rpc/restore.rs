@@ -22,7 +22,7 @@ use phoenixmldb_proto::v1::{
 use phoenixmldb_proto::{PublicError, deadline};
 use phoenixmldb_raft::blocking;
 use phoenixmldb_store::KvError;
-use phoenixmldb_types::{Code, DocumentName, HashRange, ShardId, Timestamp};
+use phoenixmldb_types::{Code, Connection, DocumentName, HashRange, NodeName, ShardId, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -253,8 +253,18 @@ impl RestoreService for RestoreRpc {
         &self,
         request: Request<PinSnapshotRequest>,
     ) -> Result<Response<PinSnapshotResponse>, Status> {
-        let at = Timestamp(request.get_ref().timestamp);
-        for_caller(&self.coordinator, &request)?.pin_snapshot(at, deadline::limit(&request)).await.map_err(status)?;
+        let coordinator = for_caller(&self.coordinator, &request)?;
+        let PinSnapshotRequest { timestamp, backup } = request.get_ref();
+        if *timestamp > 0 || backup.is_none() {
+            coordinator.pin_snapshot(Timestamp(*timestamp), deadline::limit(&request)).await.map_err(status)?;
+        }
+        if let Some(report) = backup {
+            let address = request.extensions().get::<Connection>().map(|from| format!(" at {}", from.remote.ip()));
+            let holder = format!("{}{}", coordinator.call().caller.shown(), address.unwrap_or_default());
+            let stalled_node = NodeName::parse(&report.stalled_node).map(|name| name.to_string()).unwrap_or_default();
+            let report = v1::BackupReport { holder, stalled_node, ..report.clone() };
+            self.counters.backups().record(report, tokio::time::Instant::now());
+        }
         Ok(Response::new(PinSnapshotResponse {}))
     }
 

@@ -21,5 +21,6 @@ mod worker;
 
 pub(crate) use copies::XmlSchema;
 pub(crate) use modules::Modules;
+pub use pool::set_cores;
 pub(crate) use run::Terms;
 pub use worker::set_thread_priority;

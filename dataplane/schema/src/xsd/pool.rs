@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use phoenixmldb_memory::holders::{self, Holder};
 use phoenixmldb_xdm::EventSink;
 use phoenixmldb_xdm::events::Discard;
-use std::sync::{Arc, LazyLock, Weak, mpsc};
+use std::sync::{Arc, OnceLock, Weak, mpsc};
 
 struct Member {
     pool: Weak<Pool>,
@@ -27,7 +27,16 @@ static MEMBERS: Mutex<Vec<Member>> = Mutex::new(Vec::new());
 /// Alive while a copy is made in the background. That cannot be interrupted, so only one is made at a time.
 static BACKGROUND_COPY: Mutex<Weak<()>> = Mutex::new(Weak::new());
 
-static CORES: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
+static CORES: OnceLock<usize> = OnceLock::new();
+
+/// Limits the threads of each large XML Schema to the cores for which the process is sized. Call it before compiling any schema.
+pub fn set_cores(cores: usize) {
+    CORES.get_or_init(|| cores);
+}
+
+fn cores() -> usize {
+    *CORES.get_or_init(|| std::thread::available_parallelism().map_or(1, usize::from))
+}
 
 fn total_bytes(members: &[Member]) -> usize {
     members.iter().map(|member| member.bytes).sum()
@@ -104,7 +113,7 @@ impl Pool {
     /// An additional worker must not evict that of another schema.
     fn may_grow(&self) -> bool {
         let members = MEMBERS.lock();
-        members.iter().filter(|member| self.owns(member)).count() < SCHEMA_WORKERS_MAX.min(*CORES)
+        members.iter().filter(|member| self.owns(member)).count() < SCHEMA_WORKERS_MAX.min(cores())
             && members.len() < WORKERS_MAX
             && total_bytes(&members) + self.original.bytes <= copies_bytes_max()
     }

@@ -13,6 +13,7 @@
 {{- $isController := eq $set.component "controller" }}
 {{- $sizing := ternary $.Values.controllers $.Values $isController }}
 {{- $drainDelay := ternary 0 (int $.Values.drainDelaySeconds) $isController }}
+{{- $backups := ternary dict (include "phoenixmldb.nodeBackupAccess" $ | fromJson) $isController }}
 {{- $service := get $services $set.component }}
 {{- $siblings := include "phoenixmldb.selector" $ | fromYaml | merge (dict "app.kubernetes.io/component" $set.component) }}
 {{- $selector := deepCopy $siblings }}
@@ -53,11 +54,14 @@ spec:
         {{- merge (dict) $selector $.Values.podLabels | toYaml | nindent 8 }}
       annotations:
         checksum/config: {{ toJson $.Values.config | sha256sum | quote }}
-        {{- with $.Values.podAnnotations }}
+        {{- with merge (dict) $.Values.podAnnotations ($backups.annotations | default dict) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
       {{- include "phoenixmldb.podSettings" $ | nindent 6 }}
+      {{- with $backups.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       terminationGracePeriodSeconds: {{ add $drainDelay $.Values.shutdownTimeoutSeconds 10 }}
       {{- with $nodeSelector }}
       nodeSelector:
@@ -147,9 +151,29 @@ spec:
             # A variable, because the previous version would reject an unknown flag.
             - {name: PHOENIXMLDB_HOLD_GENERATION, value: "true"}
             {{- end }}
+            {{- $variables := list }}
+            {{- range $.Values.extraEnv }}
+            {{- $variables = append $variables .name }}
+            {{- end }}
+            {{- $hasCores := or (dig "resources" "cores" "" $.Values.config) (has "PHOENIXMLDB_CORES" $variables) }}
+            {{- if and (not $isController) (not $hasCores) (dig "requests" "cpu" "" ($sizing.resources | default dict)) }}
+            # Without a CPU limit, the node would size itself for all cores of its host. Kubernetes rounds the request up.
+            - name: PHOENIXMLDB_CORES
+              valueFrom:
+                resourceFieldRef: {resource: requests.cpu, divisor: "1"}
+            {{- end }}
+            {{- range $variable, $value := $backups.env }}
+            {{- if and $value (not (has $variable $variables)) }}
+            - {name: {{ $variable }}, value: {{ quote $value }}}
+            {{- end }}
+            {{- end }}
             {{- with $.Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+          {{- with $backups.envSecret }}
+          envFrom:
+            - secretRef: {name: {{ quote . }}}
+          {{- end }}
           ports:
             - {name: client, containerPort: 5432}
             - {name: raft, containerPort: 5433}
@@ -174,6 +198,12 @@ spec:
             - {name: admin, mountPath: /etc/phoenixmldb/admin, readOnly: true}
             {{- end }}
             - {name: join-tokens, mountPath: /etc/phoenixmldb/join-tokens, readOnly: true}
+            {{- if $backups.claim }}
+            - {name: backups, mountPath: /backups}
+            {{- end }}
+            {{- range $backups.files }}
+            - {name: {{ .name }}, mountPath: /etc/phoenixmldb/{{ .name }}, readOnly: true}
+            {{- end }}
             {{- with $.Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -196,6 +226,14 @@ spec:
             secretName: {{ $name }}-join-tokens
             defaultMode: 288 # 0440
             optional: true
+        {{- with $backups.claim }}
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ quote . }}}
+        {{- end }}
+        {{- range $backups.files }}
+        - name: {{ .name }}
+          secret: {secretName: {{ quote .secret }}, items: [{key: {{ .key }}, path: {{ .key }}}]}
+        {{- end }}
         {{- with $.Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -244,6 +244,7 @@ async fn alerts_hold_in_their_state_and_never_in_a_healthy_cluster() {
         ("phoenixmldb_problems", ("kind", "timestamps"), 1.0, "PhoenixmlDbNeedsAttention"),
         ("phoenixmldb_shards", ("state", "inconsistent"), 1.0, "PhoenixmlDbShardsInconsistent"),
         ("phoenixmldb_txn_in_doubt", ("instance", nodes[1].as_str()), 1.0, "PhoenixmlDbTransactionsInDoubt"),
+        ("phoenixmldb_pinned_snapshot_age_seconds", ("instance", nodes[1].as_str()), 2e3, "PhoenixmlDbSnapshotPinned"),
         ("phoenixmldb_memory_pressure", ("instance", nodes[1].as_str()), 1.0, "PhoenixmlDbMemoryPressure"),
     ] {
         let mut page = page.clone();
