@@ -97,6 +97,7 @@ pub struct Groups {
     has_new_groups: AtomicBool,
     lateness: Histogram,
     disk: Arc<DiskHealth>,
+    spare_disk_bytes: AtomicU64,
     reachability: Reachability,
     links: Mutex<LinkHealth>,
     incidents: Incidents,
@@ -133,6 +134,7 @@ impl Groups {
             runtime_clock,
             lateness: Histogram::default(),
             disk: Arc::default(),
+            spare_disk_bytes: AtomicU64::new(u64::MAX),
             reachability: Reachability::default(),
             leader_changes: Arc::default(),
             sent_heartbeats: SentHeartbeats::default(),
@@ -339,6 +341,17 @@ impl Groups {
     /// shards are refused: they arrive when there is room again.
     pub fn set_disk_full(&self, is_full: bool, takes_nothing: bool) {
         self.disk.set_full(is_full, takes_nothing);
+    }
+
+    /// Says how much can be written before the disk counts as full.
+    pub fn set_spare_disk_bytes(&self, bytes: u64) {
+        self.spare_disk_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Unlimited until the disk has been measured.
+    #[must_use]
+    pub fn spare_disk_bytes(&self) -> u64 {
+        self.spare_disk_bytes.load(Ordering::Relaxed)
     }
 
     /// What [`Groups::set_disk_full`] was last told.

@@ -8,7 +8,7 @@ use phoenixmldb_proto::internal::{GroupReport, IndexBuildReport};
 use phoenixmldb_proto::states::OperationKind;
 use phoenixmldb_state::{ClusterState, CompleteIndexes};
 use phoenixmldb_types::declared_index::BUILD_CANCELED;
-use phoenixmldb_types::{DirectoryState, ValueDirectory};
+use phoenixmldb_types::{DirectoryState, Feature, ValueDirectory};
 use phoenixmldb_types::{GroupId, MapContainer};
 use std::time::Duration;
 
@@ -37,14 +37,15 @@ pub(crate) fn complete(state: &ClusterState, heartbeats: &Heartbeats, now: Durat
     building.filter(is_complete).map(complete).collect()
 }
 
-/// One operation for each container whose declared indexes are being built, with its steps. A cancelled one says by itself why it waits.
+/// One operation for each container whose declared indexes are being built or removed, with its steps. A cancelled one says by itself why it waits.
 pub(crate) fn views(
     state: &ClusterState,
     heartbeats: &Heartbeats,
     now: Duration,
 ) -> Vec<(OperationView, Vec<OperationStep>)> {
     let building = state.containers.values().filter(|container| {
-        container.index_changes.is_building_declared() || building_directories(container).next().is_some()
+        let is_unfinished = |known: &ValueDirectory| known.is_pending() || known.state == DirectoryState::Canceled;
+        container.index_changes.is_building_declared() || container.index_changes.directories.iter().any(is_unfinished)
     });
     building.map(|container| view(state, heartbeats, now, container)).collect()
 }
@@ -81,13 +82,39 @@ fn view(
         }
     }
     let changes = &container.index_changes;
-    let lacks_directory = |name: &str| building_directories(container).any(|one| one.definition.name() == name);
-    // Both parts of a global index have to pass every document.
-    done = building_directories(container).map(|directory| directory.documents_done).fold(done, u64::min);
+    let unbuilt = changes
+        .directories
+        .iter()
+        .filter(|one| matches!(one.state, DirectoryState::Building | DirectoryState::Canceled));
+    let lacks_directory = |name: &str| unbuilt.clone().any(|one| one.definition.name() == name);
     let new = container.declared_indexes().into_iter();
-    let new = new.filter(|index| index.since > changes.built || lacks_directory(index.definition.name()));
-    let names: Vec<String> = new.map(|index| index.definition.name().to_owned()).collect();
-    let waits_for = match changes.is_cancelled {
+    let new =
+        Vec::from_iter(new.filter(|index| index.since > changes.built || lacks_directory(index.definition.name())));
+    let (canceled, running): (Vec<_>, Vec<_>) = new.iter().partition(|index| container.is_build_canceled(index));
+    let is_canceled = running.is_empty() && !canceled.is_empty();
+    // Both parts of a global index have to pass every document.
+    let counted = unbuilt.clone().filter(|directory| is_canceled || directory.state == DirectoryState::Building);
+    done = counted.map(|directory| directory.documents_done).fold(done, u64::min);
+    for part in building_directories(container).flat_map(|one| &one.parts).filter(|part| part.finished_at.is_none()) {
+        let Some(shard) = state.shards.locate(part.range.first) else { continue };
+        let group = format!("shard {}", shard.id);
+        match steps.iter_mut().find(|step| step.group == group) {
+            Some(step) if step.waits_for.is_empty() => step.waits_for.clone_from(&part.waits_for),
+            Some(_) => {}
+            None => steps.push(OperationStep { group, waits_for: part.waits_for.clone(), ..OperationStep::default() }),
+        }
+    }
+    let names =
+        Vec::from_iter(if is_canceled { &canceled } else { &running }.iter().map(|index| index.definition.name()));
+    let mut notes = Vec::from_iter((!names.is_empty()).then(|| format!("queries will use {}", names.join(", "))));
+    let removal = if state.cluster_generation() < Feature::DirectoryBuilds.generation() {
+        "will be removed once the upgrade is finalized"
+    } else {
+        "are being removed"
+    };
+    let dropped = changes.directories.iter().filter(|directory| !directory.is_listed());
+    notes.extend(dropped.map(|directory| format!("unused entries of {} {removal}", directory.definition.name())));
+    let waits_for = match is_canceled {
         true => format!("{BUILD_CANCELED}; to resume it: phoenixmldb-cluster index rebuild {}", container.name),
         false => String::new(),
     };
@@ -98,7 +125,7 @@ fn view(
         since_ms: changes.since_ms,
         done: count(done),
         all: count(all),
-        warning: format!("queries will use {}", names.join(", ")),
+        warning: notes.join("; "),
         waits_for,
         ..OperationView::default()
     };

@@ -5,12 +5,13 @@ use phoenixmldb_proto::admin::{OperationStep, OperationView};
 use phoenixmldb_proto::states::OperationKind;
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::declared_index::BUILD_CANCELED;
-use phoenixmldb_types::{DirectoryState, GENERATION, GroupId, MapContainer, ValueDirectory};
+use phoenixmldb_types::{GENERATION, GroupId, MapContainer, ValueDirectory};
 use std::collections::BTreeSet;
 
 fn has_outdated_indexes(container: &MapContainer) -> bool {
     let changes = &container.index_changes;
-    let is_converting = |known: &ValueDirectory| known.state == DirectoryState::Building && !known.is_current();
+    // A directory that is converted stays until its successor is built, and is then removed.
+    let is_converting = |known: &ValueDirectory| !known.is_current();
     changes.built < changes.converted
         || changes.directories.iter().any(is_converting)
         || container.all_indexes().iter().any(|index| !index.is_current())
@@ -34,7 +35,8 @@ pub(crate) fn view(state: &ClusterState, heartbeats: &Heartbeats) -> Option<(Ope
     let step = |container: &MapContainer| {
         let name = &container.name;
         let has_indexes = has_outdated_indexes(container);
-        let waits_for = if has_indexes && container.index_changes.is_cancelled {
+        let waits_for = if has_indexes && container.all_indexes().iter().any(|index| container.is_build_canceled(index))
+        {
             format!("{BUILD_CANCELED}; to resume it: phoenixmldb-cluster index rebuild {name}")
         } else {
             String::new()

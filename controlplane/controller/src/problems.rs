@@ -168,15 +168,35 @@ pub(crate) fn problems(known: &Observations<'_>) -> Vec<Problem> {
 fn failed_indexes(state: &ClusterState) -> impl Iterator<Item = Problem> {
     state.containers.values().flat_map(|container| {
         let directories = container.index_changes.directories.iter();
-        directories.filter(|directory| matches!(directory.state, DirectoryState::Failed(_))).map(|directory| {
-            let name = &container.name;
-            let index = directory.definition.name();
-            let text = match directory.stays_enforced {
-                true => format!("existing documents violate the unique index {index}; correct them, and rebuild it"),
-                false => format!("index {index} has failed, and is only a local index"),
-            };
-            problem("index", "notice", name, text, format!("phoenixmldb-cluster index ls {name}"))
-        })
+        directories.filter(|known| matches!(known.state, DirectoryState::Failed(_) | DirectoryState::Canceled)).map(
+            |directory| {
+                let name = &container.name;
+                let index = directory.definition.name();
+                if directory.state == DirectoryState::Canceled {
+                    let effect = if directory.stays_enforced {
+                        "it still rejects new duplicates"
+                    } else {
+                        "it rejects no writes"
+                    };
+                    let text = format!("the build of index {index} was canceled; {effect}");
+                    let operands = phoenixmldb_types::shell::operands([name.as_str(), index]);
+                    return problem(
+                        "index",
+                        "notice",
+                        name,
+                        text,
+                        format!("phoenixmldb-cluster index rebuild {operands}"),
+                    );
+                }
+                let text = match directory.stays_enforced {
+                    true => {
+                        format!("existing documents violate the unique index {index}; correct them, and rebuild it")
+                    }
+                    false => format!("index {index} has failed, and is only a local index"),
+                };
+                problem("index", "notice", name, text, format!("phoenixmldb-cluster index ls {name}"))
+            },
+        )
     })
 }
 

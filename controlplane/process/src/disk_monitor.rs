@@ -90,6 +90,9 @@ impl Monitor {
         let mut load = NodeLoad { wall_ms: SystemClock.wall_ms(), ..NodeLoad::default() };
         measure_disk(&self.folder, &mut load);
         groups.set_disk_full(is_disk_full(&load, groups.is_disk_full()), is_disk_exhausted(&load));
+        if load.disk_total_bytes > 0 {
+            groups.set_spare_disk_bytes(load.disk_free_bytes.saturating_sub(reserve(load.disk_total_bytes)));
+        }
         if let Some(ballast) = &self.ballast
             && let Some(disk) = DiskSpace::of(&self.folder)
             && let Err(error) = ballast.adjust(disk)

@@ -2,7 +2,7 @@
 
 use crate::AccessChange;
 use crate::command::Command;
-use phoenixmldb_types::{Feature, IndexChange, IndexDefinition, IndexScope, IndexType};
+use phoenixmldb_types::{DirectoryState, Feature, IndexChange, IndexDefinition, IndexScope, IndexType};
 
 enum Introduced {
     With(Feature),
@@ -53,9 +53,19 @@ impl Command {
             Self::CreateContainer { placement, .. } if !placement.is_default() => With(Feature::Placement),
             Self::BeginSplit { cuts, .. } if !cuts.is_empty() => With(Feature::Placement),
             Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. }
+                if definition.has_comparison_options() =>
+            {
+                With(Feature::ExactConstraints)
+            }
+            Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. }
                 if definition.scope() != IndexScope::Local =>
             {
                 With(Feature::ValueDirectories)
+            }
+            Self::ChangeIndexes { change: IndexChange::Advance(step), .. }
+                if !step.parts.is_empty() || step.next == Some(DirectoryState::Canceled) =>
+            {
+                With(Feature::DirectoryBuilds)
             }
             Self::ChangeIndexes { change: IndexChange::Advance(_), .. } => With(Feature::ValueDirectories),
             Self::CancelSplit { shard: Some(_), .. } => With(Feature::ParallelSplits),

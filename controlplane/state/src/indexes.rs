@@ -13,7 +13,7 @@ use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use crate::value_directories;
 use phoenixmldb_types::limits::INDEXES_MAX;
-use phoenixmldb_types::{ContainerName, DirectoryState, Feature, IndexChange, MapContainer};
+use phoenixmldb_types::{ContainerName, DirectoryState, Feature, IndexChange, MapContainer, ValueDirectory};
 
 /// Changes the indexes of a container. The outcome says whether anything was left to change.
 pub(crate) fn change(
@@ -52,8 +52,10 @@ pub(crate) fn change(
                 | IndexChange::Advance(_)
                 | IndexChange::Rebuild { converts: Some(_), .. }
         );
-        let has_failed =
-            matches!(change, IndexChange::Advance(step) if matches!(step.next, Some(DirectoryState::Failed(_))));
+        let has_failed = changed.index_changes.directories.iter().any(|known| {
+            let is_reported = matches!(change, IndexChange::Advance(step) if step.number == known.number);
+            is_reported && matches!(known.state, DirectoryState::Failed(_))
+        });
         let level = if has_failed { Level::Warn } else { Level::Info };
         state.record(now_ms, level, "control", text, if is_automatic { "control" } else { "operator" });
     }
@@ -113,7 +115,8 @@ pub fn change_container(
             format!("index {wanted} of {name} dropped")
         }
         IndexChange::Rebuild { converts: Some(key), .. }
-            if container.index_changes.is_cancelled || all.iter().all(|index| index.key != *key) =>
+            if container.index_changes.is_cancelled
+                || all.iter().all(|index| index.key != *key || container.is_build_canceled(index)) =>
         {
             return Ok(None);
         }
@@ -127,8 +130,14 @@ pub fn change_container(
             }
             let built = container.index_changes.built;
             let goes_on = container.index_changes.is_cancelled && chosen.iter().any(|index| index.since > built);
-            if !goes_on {
-                value_directories::rebuild(container, wanted.as_deref(), rules, now_ms);
+            let is_chosen = |known: &ValueDirectory| wanted.as_ref().is_none_or(|name| name == known.definition.name());
+            let is_resumed = |known: &ValueDirectory| is_chosen(known) && value_directories::is_canceled(known);
+            if goes_on || container.index_changes.directories.iter().any(is_resumed) {
+                // Writes have not maintained a canceled directory, so its build begins again.
+                value_directories::rebuild(container, is_resumed, rules, now_ms);
+                container.index_changes.is_cancelled = false;
+            } else {
+                value_directories::rebuild(container, is_chosen, rules, now_ms);
                 for index in &chosen {
                     remove(container, index);
                     add(container, index.definition.clone(), rules).idle_hours = index.idle_hours;
@@ -143,10 +152,11 @@ pub fn change_container(
             }
         }
         IndexChange::Cancel => {
-            if !was_building || container.index_changes.is_cancelled {
+            let stops_directories = rules.cancels_directories() && value_directories::cancel(container, now_ms);
+            if !stops_directories && (!was_building || container.index_changes.is_cancelled) {
                 return Ok(None);
             }
-            container.index_changes.is_cancelled = true;
+            container.index_changes.is_cancelled |= was_building;
             return Ok(Some(format!("the building of indexes of {name} is cancelled")));
         }
         IndexChange::Observe { wanted, used, .. } => {
@@ -211,13 +221,12 @@ pub(crate) fn complete(state: &mut ClusterState, all: &[CompleteIndexes], known_
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
     use phoenixmldb_types::limits::{AUTOMATIC_INDEX_IDLE_HOURS_MAX, AUTOMATIC_INDEXES_MAX};
-    use phoenixmldb_types::value_directory::{BuildFailure, DirectoryStep};
-    use phoenixmldb_types::{ContainerId, GENERATION, Index, IndexDefinition, Timestamp};
+    use phoenixmldb_types::{ContainerId, GENERATION, Index, IndexDefinition};
 
-    fn orders() -> MapContainer {
+    pub(crate) fn orders() -> MapContainer {
         MapContainer {
             name: ContainerName::parse("orders").unwrap(),
             id: ContainerId(1),
@@ -241,11 +250,11 @@ mod tests {
         IndexDefinition::parse(text).unwrap()
     }
 
-    fn create(text: &str) -> IndexChange {
+    pub(crate) fn create(text: &str) -> IndexChange {
         IndexChange::Create { definition: definition(text), if_not_exists: true, words_version: 1 }
     }
 
-    fn done(container: &mut MapContainer, change: &IndexChange) -> bool {
+    pub(crate) fn done(container: &mut MapContainer, change: &IndexChange) -> bool {
         change_container(container, change, GENERATION, 7).unwrap().is_some()
     }
 
@@ -338,35 +347,6 @@ mod tests {
         container.index_changes.built = container.index_changes.version;
         assert!(!done(&mut container, &conversion));
         assert_eq!(used(&container), ["total"]);
-    }
-
-    #[test]
-    fn a_unique_index_stays_enforced_if_its_conversion_fails() {
-        let finish = |container: &mut MapContainer, state| {
-            let known = &container.index_changes.directories[0];
-            let step =
-                DirectoryStep { number: known.number, revision: known.revision, documents_done: 0, next: Some(state) };
-            assert!(done(container, &IndexChange::Advance(step)));
-        };
-        let seen = |container: &MapContainer| {
-            let directory = &container.index_changes.directories[0];
-            (directory.is_current(), directory.is_maintained())
-        };
-        let failed = || DirectoryState::Failed(BuildFailure::default());
-        for (before, is_enforced) in [(DirectoryState::Complete(Timestamp(1)), true), (failed(), false)] {
-            let mut container = orders();
-            change_container(&mut container, &create("tags unique"), GENERATION - 1, 7).unwrap();
-            finish(&mut container, before);
-            assert_eq!(seen(&container), (false, is_enforced));
-            let conversion = IndexChange::conversion(&container.index_changes.added[0]);
-            assert!(done(&mut container, &conversion) && container.index_changes.added[0].is_current());
-            assert_eq!(seen(&container), (false, true));
-            for _ in 0..2 {
-                finish(&mut container, failed());
-                assert_eq!(seen(&container), (true, is_enforced));
-                assert!(done(&mut container, &IndexChange::rebuild(None)));
-            }
-        }
     }
 
     const HOUR_MS: u64 = 3_600_000;

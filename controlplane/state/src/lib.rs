@@ -79,6 +79,8 @@ mod splitting;
 mod trusted_hosts;
 mod units;
 mod value_directories;
+#[cfg(test)]
+mod value_directories_test;
 
 #[cfg(test)]
 mod apply_test;

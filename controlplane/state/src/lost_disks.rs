@@ -8,6 +8,7 @@ use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::placing::check_replicas;
 use crate::refusal::Refusal;
+use crate::value_directories;
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{Feature, GroupId, NodeName, Timestamp};
 
@@ -129,7 +130,7 @@ pub(crate) fn record_repair(state: &mut ClusterState, timeline: u64, now_ms: u64
         let rules = IndexRules::new(state.cluster_generation());
         let deleted = state.deleted.containers.iter_mut().map(|deleted| &mut deleted.container);
         for container in state.containers.values_mut().chain(deleted) {
-            crate::value_directories::rebuild(container, None, rules, now_ms);
+            value_directories::rebuild(container, |known| !value_directories::is_canceled(known), rules, now_ms);
         }
         state.version += 1;
         state.record(

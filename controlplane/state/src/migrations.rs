@@ -45,6 +45,11 @@ impl IndexRules {
         self.generation >= FIRST_RECORDED_FORMAT
     }
 
+    /// Whether canceling a build changes the state of its value directories.
+    pub(crate) const fn cancels_directories(self) -> bool {
+        self.has(Feature::DirectoryBuilds)
+    }
+
     /// Whether a rebuilt index keeps its place in the list.
     pub(crate) const fn keeps_order(self) -> bool {
         self.has(Feature::ExhaustiveIndexes)

@@ -100,4 +100,4 @@ pub use transactions::idempotent::{Begun, CommitAnswer, RequestIdentity};
 pub use transactions::outcome::TransactionOutcome;
 pub use transactions::work::MetadataRequest;
 pub use validator_threads::start as start_validator_threads;
-pub use value_directories::DirectoryJob;
+pub use value_directories::{DirectoryDuties, DirectoryJob};

@@ -560,9 +560,37 @@ pub const SILENCE_REMEMBERED_MS: u64 = 60_000;
 /// shard looks up all their names.
 pub const HIDDEN_DOCUMENTS_MAX: usize = 1_000;
 
-/// Documents that one transaction enters into a value directory, in documents: enough to share its log entries, and few enough that
-/// a conflict with a client repeats little.
-pub const VALUE_DIRECTORY_PAGE_DOCUMENTS: u32 = 500;
+/// Entries after which a page of a build or a check of a value directory ends, in entries: enough to share the log entries of many
+/// shards, and few enough that applying them delays other writes by milliseconds. It also limits the documents of a page.
+pub const VALUE_DIRECTORY_PAGE_ENTRIES: usize = 4_096;
+
+/// Text of the documents of such a page, in bytes: it is read within a second.
+pub const VALUE_DIRECTORY_PAGE_BYTES: u64 = 16 << 20;
+
+/// Text that such a page reads at a time, in bytes: what lies beyond its last entry is read again by the next page.
+pub const VALUE_DIRECTORY_READ_BYTES: u64 = 256 << 10;
+
+/// How often failures halve such a page, in times: that leaves one document.
+pub const BUILD_HALVINGS_MAX: u32 = VALUE_DIRECTORY_PAGE_ENTRIES.ilog2();
+
+/// Memory of a changed entry of a value directory during its commit, in bytes: it is copied into a log entry for each step, and
+/// into both databases.
+pub const CHANGED_ENTRY_BYTES: u64 = 6 << 10;
+
+/// Part of a request's memory that the changed entries of its commit may take, as a divisor: its documents need the rest.
+pub const ENTRY_MEMORY_SHARE: u64 = 2;
+
+/// Most entries that one commit changes on any node, in entries: as many claims fill a transaction of the largest size.
+pub const WRITE_ENTRIES_MAX: usize = 1 << 18;
+
+/// Old and new values that a commit may hold for each entry that it may change, in values: one takes a tenth of the memory.
+pub const HELD_VALUES_PER_ENTRY: usize = 4;
+
+/// Pages of a build that fit into the entries of one commit, in pages: a node also applies those of the other nodes.
+pub const PAGES_PER_ENTRY_BUDGET: usize = 4;
+
+/// Entries from which they are read in batches, in entries: a single read can be served by a follower.
+pub const BATCHED_ENTRY_READS_MIN: usize = 8;
 
 /// Rejected documents that the listing of a failed index names, in documents: enough to show what is wrong.
 pub const BUILD_FAILURE_EXAMPLES_MAX: usize = 10;
@@ -583,6 +611,12 @@ pub const NARROW_STALE_ATTEMPTS_MAX: usize = 3;
 
 /// Time between the progress reports of a build, in milliseconds. Each sends all nodes a new cluster map.
 pub const BUILD_REPORT_MS: u64 = 5_000;
+
+/// Nodes that may each report so often, in nodes. More nodes wait longer.
+pub const BUILD_REPORTING_NODES: u64 = 4;
+
+/// Longest time between the reports of one node, in milliseconds: below the time for which a client waits for progress.
+pub const BUILD_REPORT_MS_MAX: u64 = 20_000;
 
 /// Size up to which a container is advised to be compact, in bytes: one shard then scans it faster than many can be asked.
 pub const COMPACT_ADVICE_BYTES_MAX: u64 = 4 << 20;

@@ -297,6 +297,13 @@ pub const SEED_LEADER_SEARCH_MS: u64 = 5_000;
 /// replicas are assigned a few at a time.
 pub const STAGED_BACKUP_IDLE_MS_MAX: u64 = 600_000;
 
+/// Disk space that the build of a global index takes for a document with one value, in bytes: its entry and its posting, each in
+/// the log and in the database.
+pub const BUILD_DISK_BYTES_PER_DOCUMENT: u64 = 512;
+
+/// Free space beyond the reserve with which any such build goes on, in bytes: it pauses before it has used that up.
+pub const BUILD_DISK_BYTES_MAX: u64 = 64 << 20;
+
 /// Longest repair of one page of a name directory, in milliseconds: within a client's default timeout.
 pub const DIRECTORY_REPAIR_PAGE_MS_MAX: u64 = 25_000;
 

@@ -98,6 +98,12 @@ fn cost(view: &dyn Snapshot, shard: ShardId, command: &ShardCommand) -> Result<C
         ShardCommand::Transaction(step) if participant::is_large(view, shard, step)? => Cost::Large,
         ShardCommand::Split(SplitCommand::Import(import)) if !import.is_urgent => Cost::Large,
         ShardCommand::IndexDocuments(_) | ShardCommand::UpdateSegments(_) | ShardCommand::Columns(_) => Cost::Large,
+        ShardCommand::RemoveDirectory { .. } => Cost::Large,
+        ShardCommand::Write { container, ops, .. }
+            if container.holds_values() && ops.len() >= phoenixmldb_shard::limits::LARGE_STEP_DOCUMENTS_MIN =>
+        {
+            Cost::Large
+        }
         ShardCommand::Transaction(step) => match step {
             TxnCommand::CommitOnePhase { reads, .. } if reads.has_ranges() => Cost::Slow,
             TxnCommand::Forget { .. } => Cost::Slow,

@@ -36,7 +36,9 @@ const ROWS: [Row; 3] = [
 fn conversions(container: &MapContainer) -> Vec<IndexChange> {
     // Backwards, because an index that the container was created with moves behind the others of its kind.
     let indexes = container.all_indexes().into_iter().rev();
-    let outdated = indexes.filter(|index| !index.is_current() && !container.index_changes.is_cancelled);
+    let outdated = indexes.filter(|index| {
+        !index.is_current() && !container.index_changes.is_cancelled && !container.is_build_canceled(index)
+    });
     outdated.map(|index| IndexChange::conversion(&index)).collect()
 }
 

@@ -1,4 +1,5 @@
-//! Frees the disk space and cache memory of deleted containers, and the disk space of replicas that have moved away.
+//! Frees the disk space and cache memory of deleted containers, and the disk space of dropped value directories and of replicas that
+//! have moved away.
 //!
 //! The deleted key ranges are derived from the state of each shard, so a restart does not lose track of them.
 
@@ -8,7 +9,7 @@ use phoenixmldb_engine::Engine;
 use phoenixmldb_raft::blocking;
 use phoenixmldb_raft::host::DiskSpace;
 use phoenixmldb_runtime::jobs::{Failure, Job, Next};
-use phoenixmldb_shard::containers;
+use phoenixmldb_shard::{containers, value_directories};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::{Cf, KvError};
 use phoenixmldb_types::{ClusterMap, ContainerId, ShardId};
@@ -94,6 +95,19 @@ impl DiskReclaimer {
         Ok(garbage.iter().all(|one| stored_bytes(one) < RECLAIMED_BYTES_MIN))
     }
 
+    fn removed_directories(&self, map: &ClusterMap, shard: ShardId) -> Result<Vec<Garbage>, KvError> {
+        let view = self.engine.snapshot();
+        let mut ranges = Vec::new();
+        // Each step of a directory raises the revision.
+        for container in map.stored_containers().filter(|container| container.rules.schema_revision > 0) {
+            let all = keyspace::container_range(shard, container.id.value_directories());
+            if !garbage_in(&*self.engine, &[all]).is_empty() {
+                ranges.extend(value_directories::unused_ranges(&*view, shard, container.id)?);
+            }
+        }
+        Ok(garbage_in(&*self.engine, &ranges))
+    }
+
     /// Lists the garbage of all shards, and releases the logs of those that have lost a container.
     fn find_garbage(&mut self, map: &ClusterMap) -> Result<Vec<Garbage>, KvError> {
         let mut all = Vec::new();
@@ -101,6 +115,7 @@ impl DiskReclaimer {
         for shard in (0..map.shards.numbers_used()).map(ShardId) {
             let runs = deleted_containers(&*self.engine, shard)?;
             let mut garbage = garbage_in(&*self.engine, &key_ranges(shard, &runs));
+            garbage.extend(self.removed_directories(map, shard)?);
             let has_new_deletion = !is_first_search && self.deleted.get(&shard) != Some(&runs);
             self.deleted.insert(shard, runs);
             if let Ok(group) = self.replicas.group(shard) {

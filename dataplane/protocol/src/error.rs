@@ -142,7 +142,7 @@ pub enum CoordinatorError {
     #[error("no replica of shard {shard} can serve the read: {tried}")]
     NoUsableReplica { shard: ShardId, tried: String },
     /// As `ShardUnavailable`, after an attempt whose answer was lost.
-    #[error("shard {shard} has no leader: {tried}; the write may still be applied")]
+    #[error("shard {shard} has not confirmed the write: {tried}; the write may still be applied")]
     WriteInDoubt { shard: ShardId, tried: String },
     /// The clock group gives out no timestamps.
     #[error("the timestamp oracle is unavailable: {reason}")]

@@ -16,6 +16,7 @@ use crate::session;
 use crate::split::{self, SplitState};
 use crate::txn::{lock, participant};
 use crate::uploads;
+use crate::value_directories;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::mvcc::{self, Record, VersionInfo};
@@ -94,6 +95,9 @@ pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) 
                 None => Outcome::Done,
             })
         }
+        ShardCommand::RemoveDirectory { container, number } => {
+            value_directories::remove(overlay, shard, *container, *number).map(|()| Outcome::Done)
+        }
         ShardCommand::StartTallies => mvcc::start_tallies(overlay, shard).map(|()| Outcome::Done),
         ShardCommand::Compare | ShardCommand::Reservation(_) => Ok(Outcome::Done),
         ShardCommand::Upload(step) => uploads::apply(overlay, shard, step),
@@ -130,6 +134,7 @@ fn outcome_during_split(state: &SplitState, command: &ShardCommand) -> Option<Ou
             SplitState::Frozen { .. },
             ShardCommand::CollectGarbage { .. } | ShardCommand::IndexDocuments(_) | ShardCommand::Purge(_),
         ) => Some(Outcome::Done),
+        (SplitState::Frozen { .. }, ShardCommand::RemoveDirectory { .. }) => Some(Outcome::Refused(Refusal::Expired)),
         (SplitState::Sealed { .. }, ShardCommand::Write { .. }) if planted::on(Bug::WriteAfterSeal) => None,
         _ => state.refusal().map(Outcome::Refused),
     }
@@ -154,6 +159,12 @@ fn apply_write(
     {
         return Ok(answer);
     }
+    if let Some(Precondition::Unwritten(read_ts)) = write.ops.first().map(|op| op.precondition) {
+        return match check_container(overlay, shard, write)? {
+            Some(refusal) => Ok(Outcome::Refused(refusal)),
+            None => value_directories::enter(overlay, shard, write.container, write.ops, read_ts, write.commit_ts),
+        };
+    }
     let outcome = match check(overlay, shard, write)? {
         // The same write will be proposed again, so this is not yet its answer.
         Err(refusal) if refusal.is_temporary() => return Ok(Outcome::Refused(refusal)),
@@ -166,6 +177,20 @@ fn apply_write(
     Ok(outcome)
 }
 
+/// The reason to refuse a write, whichever documents it changes.
+fn check_container(overlay: &Overlay<'_>, shard: ShardId, write: &Write<'_>) -> Result<Option<Refusal>, KvError> {
+    if let Some((epoch, _)) = configuration(overlay, shard)?
+        && write.epoch < epoch
+    {
+        return Ok(Some(Refusal::Epoch(epoch)));
+    }
+    if is_deleted(overlay, shard, write.container)? {
+        return Ok(Some(Refusal::ContainerDropped(write.container)));
+    }
+    let is_fenced = schema_fence::rejects(overlay, shard, write.container, write.ops.iter().map(|op| &op.change))?;
+    Ok(is_fenced.then_some(Refusal::SchemaChanged(write.container)))
+}
+
 /// Checks every operation of a write. Returns the newest version of each document, or the first reason to refuse the
 /// write.
 fn check(
@@ -173,16 +198,8 @@ fn check(
     shard: ShardId,
     write: &Write<'_>,
 ) -> Result<Result<Vec<Option<VersionInfo>>, Refusal>, KvError> {
-    if let Some((epoch, _)) = configuration(overlay, shard)?
-        && write.epoch < epoch
-    {
-        return Ok(Err(Refusal::Epoch(epoch)));
-    }
-    if is_deleted(overlay, shard, write.container)? {
-        return Ok(Err(Refusal::ContainerDropped(write.container)));
-    }
-    if schema_fence::rejects(overlay, shard, write.container, write.ops.iter().map(|op| &op.change))? {
-        return Ok(Err(Refusal::SchemaChanged(write.container)));
+    if let Some(refusal) = check_container(overlay, shard, write)? {
+        return Ok(Err(refusal));
     }
     let mut versions = Vec::with_capacity(write.ops.len());
     for op in write.ops {
@@ -222,8 +239,8 @@ fn check_precondition(op: &WriteOp, present: Option<Timestamp>) -> Option<Refusa
     let name = || op.name.clone();
     match (op.precondition, present) {
         (Precondition::Any, _) | (Precondition::Absent, None) | (Precondition::Present, Some(_)) => None,
-        (Precondition::Restored(_), _) => None,
-        (Precondition::Absent, Some(_)) => Some(Refusal::Exists(name())),
+        (Precondition::Restored(_), _) | (Precondition::Unwritten(_), None) => None,
+        (Precondition::Absent | Precondition::Unwritten(_), Some(_)) => Some(Refusal::Exists(name())),
         (Precondition::Present, None) => Some(Refusal::NotFound(name())),
         (Precondition::Version(expected), Some(actual)) if expected == actual => None,
         (Precondition::Version(Timestamp::ZERO), None) => None,

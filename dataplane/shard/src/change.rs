@@ -16,6 +16,9 @@ pub enum Precondition {
     Version(Timestamp),
     /// The change comes from a backup, and keeps its dates. It is skipped, not refused, if the document has a version as new as it.
     Restored(Dates),
+    /// The change puts an entry of a value directory for a document that was read at this timestamp. It is skipped, not refused, if
+    /// the entry has a version or a lock. All changes of its write have this precondition.
+    Unwritten(Timestamp),
 }
 
 /// When a version was committed in the cluster of a backup, and when its document was created there.
@@ -133,6 +136,7 @@ impl WriteOp {
             Precondition::Present => writer.u8(2),
             Precondition::Version(version) => writer.u8(3).u64(version.0),
             Precondition::Restored(Dates { version, created }) => writer.u8(4).u64(version.0).u64(created.0),
+            Precondition::Unwritten(read_ts) => writer.u8(5).u64(read_ts.0),
         };
         self.change.write(writer)
     }
@@ -145,6 +149,7 @@ impl WriteOp {
             2 => Precondition::Present,
             3 => Precondition::Version(Timestamp(reader.u64()?)),
             4 => Precondition::Restored(Dates { version: Timestamp(reader.u64()?), created: Timestamp(reader.u64()?) }),
+            5 => Precondition::Unwritten(Timestamp(reader.u64()?)),
             kind => return Err(KvError::damaged("command", format!("unknown precondition {kind}"))),
         };
         Ok(Self { name, precondition, change: Change::read(reader)? })

@@ -100,6 +100,9 @@ pub enum ShardCommand {
     Reservation(ReservationCommand),
     /// Sets the floor of a container with history that has no versions yet, so that restored ones can be read.
     OpenHistory { container: ContainerId, floor: Timestamp },
+    /// Removes all entries of the value directory with this number, which nobody reads or writes any more. A shard that is being
+    /// split refuses, because its children would keep what they have copied.
+    RemoveDirectory { container: ContainerId, number: u64 },
 }
 
 impl ShardCommand {
@@ -160,6 +163,7 @@ impl ShardCommand {
             Self::Split(step) => step.write(writer.u8(15)).finish(),
             Self::SetRetention(retention) => retention.write(writer.u8(16)).finish(),
             Self::OpenHistory { container, floor } => writer.u8(25).u64(container.0).u64(floor.0).finish(),
+            Self::RemoveDirectory { container, number } => writer.u8(26).u64(container.0).u64(*number).finish(),
             Self::Compare => writer.u8(17).finish(),
             Self::SetContainers(list) => list.write(writer.u8(19)).finish(),
             Self::Purge(purge) => purge.write(writer.u8(20)).finish(),
@@ -235,6 +239,7 @@ impl ShardCommand {
             22 => Self::Reservation(ReservationCommand::read(&mut reader)?),
             24 => Self::Erasure(ErasureCommand::read(&mut reader)?),
             25 => Self::OpenHistory { container: ContainerId(reader.u64()?), floor: Timestamp(reader.u64()?) },
+            26 => Self::RemoveDirectory { container: ContainerId(reader.u64()?), number: reader.u64()? },
             23 => {
                 let delegation = Delegation::read(&mut reader)?;
                 Self::Delegate(SessionStamp::read(&mut reader)?.read_fingerprint(&mut reader)?, delegation)

@@ -17,6 +17,10 @@ impl ShardCommand {
             Self::Write { ops, .. } if ops.iter().any(|op| matches!(op.precondition, Precondition::Restored(_))) => {
                 Some(Feature::WholeBackups)
             }
+            Self::RemoveDirectory { .. } => Some(Feature::DirectoryBuilds),
+            Self::Write { ops, .. } if ops.iter().any(|op| matches!(op.precondition, Precondition::Unwritten(_))) => {
+                Some(Feature::DirectoryBuilds)
+            }
             Self::Erasure(_) => Some(Feature::Erasure),
             Self::Reservation(
                 ReservationCommand::Hold(..) | ReservationCommand::Confirm { .. } | ReservationCommand::Cancel(_),

@@ -20,6 +20,7 @@
 //! | [`purge`] | erases the history of deleted documents |
 //! | [`columns`] | installs and removes the columns of a container |
 //! | [`schema_fence`] | rejects puts that were validated against earlier schemas |
+//! | [`value_directories`] | adds the entries of a build, and removes those of a dropped index |
 //! | [`age`] | how old a version certainly is, whatever clocks have done |
 //! | [`containers`] | a deleted container stays deleted |
 //! | [`clock`] | the clock group, which gives out timestamps |
@@ -60,6 +61,7 @@ pub mod split;
 pub mod stored_result;
 pub mod txn;
 pub mod uploads;
+pub mod value_directories;
 
 pub use apply::apply;
 pub use change::{Change, Dates, Precondition, SessionStamp, WriteOp};

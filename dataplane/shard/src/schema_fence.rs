@@ -53,5 +53,8 @@ pub(crate) fn rejects<'a>(
         Change::Put(document) => Some(document.schema_revision),
         Change::Delete | Change::Expire => None,
     });
-    revisions.min().map_or(Ok(false), |lowest| Ok(lowest < get(view, shard, container)?))
+    // The entries that a client's write changes have no revision, because its document has one. Those of a build do.
+    let revisions = revisions.filter(|revision| !container.holds_values() || *revision > 0);
+    let fenced = if container.holds_values() { container.base() } else { container };
+    revisions.min().map_or(Ok(false), |lowest| Ok(lowest < get(view, shard, fenced)?))
 }

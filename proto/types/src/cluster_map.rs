@@ -14,7 +14,6 @@ use crate::index::Index;
 use crate::index_changes::IndexChanges;
 use crate::key_path::ShardKeyPath;
 use crate::limits::AUTOMATIC_INDEXES_MAX;
-use crate::migrations::IndexFormat;
 use crate::name::ContainerName;
 use crate::placement::{ContainerPlacement, Partitioner};
 use crate::retention::Retention;
@@ -22,7 +21,7 @@ use crate::rules::ContainerRules;
 use crate::security::Security;
 use crate::shard_map::ShardMap;
 use crate::timestamp::Timestamp;
-use crate::value_directory::ValueDirectory;
+use crate::value_directory::{DirectoryState, ValueDirectory};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -233,14 +232,15 @@ impl MapContainer {
     /// The value directory of a listed index.
     #[must_use]
     pub fn directory_of(&self, index: &str) -> Option<&ValueDirectory> {
-        self.index_changes.directories.iter().find(|known| known.is_listed() && known.definition.name() == index)
+        self.index_changes.directories.iter().find(|known| known.is_primary() && known.definition.name() == index)
     }
 
-    /// The format that a directory has when its running build ends.
+    /// Whether an operator has canceled the build of an index, or of its value directory.
     #[must_use]
-    pub fn format_after_build(&self, directory: &ValueDirectory) -> IndexFormat {
-        let index = self.index_changes.added.iter().find(|index| index.definition == directory.definition);
-        index.map_or(directory.format, |index| directory.format.after_build_for(index.format))
+    pub fn is_build_canceled(&self, index: &DeclaredIndex) -> bool {
+        let state = self.directory_of(index.definition.name()).map(|directory| &directory.state);
+        let is_unfinished = index.since > self.index_changes.built || state == Some(&DirectoryState::Building);
+        state == Some(&DirectoryState::Canceled) || self.index_changes.is_cancelled && is_unfinished
     }
 
     /// Whether a write of one document may change a directory too, and so may need a transaction.

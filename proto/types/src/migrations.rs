@@ -129,12 +129,6 @@ impl IndexFormat {
     pub const fn displaces_automatic(self) -> bool {
         self.is_extended || self.generation > 0
     }
-
-    /// The format of a value directory after it has been built for an index of the other format.
-    #[must_use]
-    pub fn after_build_for(self, index: Self) -> Self {
-        Self::recorded(self.generation.max(index.generation))
-    }
 }
 
 /// The format of a segment of columns. It is 0 before [`FIRST_RECORDED_FORMAT`], and in a text index.

@@ -2,9 +2,10 @@
 //!
 //! ```text
 //!  create ─► building ─► complete ─► (drop) retiring ─► sweeping ─► gone
-//!               │  ▲         │
-//!               ▼  └─────────┘ rebuild, or a loss of data
-//!            failed ─► (drop) sweeping
+//!               │  ▲         │  │              ▲
+//!               │  └─────────┘  └► replaced ───┘ once its successor in a newer format is built
+//!               ▼   rebuild, or a loss of data
+//!       failed, canceled ─► (drop) sweeping
 //! ```
 //!
 //! Every step but the one to `complete` raises the container's [schema revision](crate::ContainerRules::schema_revision). The next
@@ -12,6 +13,7 @@
 
 use crate::declared_index::{IndexDefinition, IndexScope};
 use crate::migrations::{Entries, IndexFormat};
+use crate::shard_map::HashRange;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -43,10 +45,51 @@ pub enum DirectoryState {
     Complete(Timestamp),
     /// Queries do not use it, and writes only if it [stays enforced](ValueDirectory::stays_enforced).
     Failed(BuildFailure),
+    /// An operator has stopped its build. It is treated like a failed one.
+    Canceled,
+    /// It has an outdated format, and enforces its unique index until the directory that replaces it is built.
+    Replaced,
     /// Its index is dropped, but queries on other nodes may not know that yet.
     Retiring,
     /// Its entries are being deleted.
     Sweeping,
+}
+
+/// The progress of a build among the documents with some hashes. The leader of the shard with the first hash works on it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct BuildPart {
+    /// The range of one shard when the build began.
+    pub range: HashRange,
+    /// The documents that the build has passed.
+    pub documents: u64,
+    /// Those of them that the index rejects.
+    pub rejected: u64,
+    /// A hash of the last of their names, after which another node resumes. A purge would not reach the name itself.
+    pub last_name_hash: Option<u64>,
+    /// The directory has all documents of the range from this timestamp on.
+    pub finished_at: Option<Timestamp>,
+    /// Why it makes no progress.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub waits_for: String,
+}
+
+impl BuildPart {
+    /// A part whose work has not begun.
+    #[must_use]
+    pub const fn new(range: HashRange) -> Self {
+        Self { range, documents: 0, rejected: 0, last_name_hash: None, finished_at: None, waits_for: String::new() }
+    }
+
+    /// The state of a directory whose build consists of these parts.
+    #[must_use]
+    pub fn outcome(parts: &[Self]) -> DirectoryState {
+        let finished = parts.iter().map(|part| part.finished_at).collect::<Option<Vec<_>>>();
+        match (finished.and_then(|all| all.into_iter().max()), parts.iter().map(|part| part.rejected).sum()) {
+            (None, _) => DirectoryState::Building,
+            (Some(at), 0) => DirectoryState::Complete(at),
+            (Some(_), rejected) => DirectoryState::Failed(BuildFailure::new(rejected)),
+        }
+    }
 }
 
 /// The directory of one index.
@@ -62,10 +105,14 @@ pub struct ValueDirectory {
     pub revision: u64,
     /// The documents that the running build has entered, as of its last report.
     pub documents_done: u64,
-    /// That of its entries. A rebuild keeps the entries, so the format changes only when it ends.
+    /// The parts of the running build. They are set once all shards enforce its revision.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parts: Vec<BuildPart>,
+    /// That of its entries. It never changes: a rebuild in another format makes a new directory.
     #[serde(flatten)]
     pub format: IndexFormat,
-    /// The unique index was complete before a rebuild began. Writes go on rejecting duplicates even if that rebuild fails.
+    /// The unique index was complete before a rebuild began. Writes go on rejecting duplicates even if that rebuild fails or
+    /// is canceled.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stays_enforced: bool,
 }
@@ -80,6 +127,7 @@ impl ValueDirectory {
             state: DirectoryState::Building,
             revision,
             documents_done: 0,
+            parts: Vec::new(),
             format: IndexFormat::CURRENT,
             stays_enforced: false,
         }
@@ -95,8 +143,11 @@ impl ValueDirectory {
     #[must_use]
     pub const fn is_maintained(&self) -> bool {
         match self.state {
-            DirectoryState::Building | DirectoryState::Complete(_) | DirectoryState::Retiring => true,
-            DirectoryState::Failed(_) => self.stays_enforced,
+            DirectoryState::Building
+            | DirectoryState::Complete(_)
+            | DirectoryState::Replaced
+            | DirectoryState::Retiring => true,
+            DirectoryState::Failed(_) | DirectoryState::Canceled => self.stays_enforced,
             DirectoryState::Sweeping => false,
         }
     }
@@ -105,6 +156,12 @@ impl ValueDirectory {
     #[must_use]
     pub const fn is_listed(&self) -> bool {
         !matches!(self.state, DirectoryState::Retiring | DirectoryState::Sweeping)
+    }
+
+    /// Whether its state is that of its index.
+    #[must_use]
+    pub const fn is_primary(&self) -> bool {
+        self.is_listed() && !matches!(self.state, DirectoryState::Replaced)
     }
 
     /// Whether it waits for the job that advances directories.
@@ -131,6 +188,24 @@ pub struct DirectoryStep {
     pub documents_done: u64,
     /// `None` removes the directory. A build that goes on reports `Building`.
     pub next: Option<DirectoryState>,
+    /// The first report of a build has all its parts, and later ones those of the sender. They take the place of `documents_done`,
+    /// and end the build when the last one is finished.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parts: Vec<BuildPart>,
+}
+
+impl DirectoryStep {
+    /// A report without progress.
+    #[must_use]
+    pub const fn new(directory: &ValueDirectory, next: Option<DirectoryState>) -> Self {
+        Self { number: directory.number, revision: directory.revision, documents_done: 0, next, parts: Vec::new() }
+    }
+}
+
+/// What the names of all entries of the directory with this number begin with.
+#[must_use]
+pub fn entry_prefix(number: u64) -> String {
+    format!("{number:x}/")
 }
 
 /// The part of an entry's name that places it. The rest tells the documents with that value apart.

@@ -11,6 +11,7 @@ use crate::fingerprint::Fingerprint;
 use crate::fingerprint::stamped;
 use crate::limits::{BACKGROUND_BATCH_BYTES_MIN, BATCH_COPIES_MAX, BATCH_ENCODED_BYTES_MAX, BATCH_VIOLATIONS_MAX};
 use crate::shards::splits::Doubt;
+use crate::value_directories::budget::EntryBudget;
 use futures::future::try_join_all;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::Stored;
@@ -83,6 +84,7 @@ pub(super) fn encode_batch<'a>(
     let max = (phoenixmldb_memory::request_bytes_max() / BATCH_COPIES_MAX).min(max as u64) as usize;
     let mut all = Vec::new();
     let mut bytes = 0;
+    let mut budget = EntryBudget::new();
     for (name, document) in documents {
         checkpoint();
         phoenixmldb_memory::check()?;
@@ -95,6 +97,7 @@ pub(super) fn encode_batch<'a>(
         if bytes > max {
             return Err(CoordinatorError::TooLarge { what: "the encoded batch", bytes, max });
         }
+        budget.spend(encoded.as_ref().map_or(0, |encoded| encoded.postings.claims.len()), 0)?;
         all.push(encoded);
     }
     // Nothing can stop a write once it has been proposed.

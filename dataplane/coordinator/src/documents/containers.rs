@@ -5,7 +5,6 @@ use crate::coordinator::Coordinator;
 use crate::limits::{CONTAINERS_COUNTED_MAX, FAN_OUT_MAX, QUICK_FAN_OUT_MAX};
 use crate::shards::retry::{RequestKind, lost_quorum};
 use crate::shards::splits::ask_successors;
-use crate::value_directories::DirectoryJob;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{Read, ReadConsistency};
@@ -13,6 +12,7 @@ use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_shard::containers::ContainerList;
 use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_store::statistics::ContainerStatistics;
+use phoenixmldb_types::ValueDirectory;
 use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, is_system_container};
 use phoenixmldb_types::{
     CallId, ContainerChange, ContainerName, ContainerOptions, ContainerPlacement, ControlRequest, ControlResponse,
@@ -167,11 +167,13 @@ impl Coordinator {
             let change = ContainerChange::Indexes(change.clone());
             let (container, is_changed) = self.control().change_container(&name, change, call_id).await?;
             // The background job would do this too, but the caller's next write must see the change on any node.
-            if is_global {
+            let is_due = |known: &&ValueDirectory| known.is_pending() && (is_global || !known.is_listed());
+            let due = Vec::from_iter(container.maintained_directories().filter(is_due));
+            if is_global || !due.is_empty() {
                 self.fence_shards(&container, limit).await?;
             }
-            for directory in container.maintained_directories().filter(|directory| !directory.is_listed()) {
-                self.advance_directory(&container, directory, &mut DirectoryJob::default(), limit).await?;
+            for directory in due {
+                self.step_after_fence(&container, directory, limit).await?;
             }
             Ok((container, is_changed))
         };

@@ -227,7 +227,8 @@ impl Coordinator {
         for _ in 0..NAME_REPAIRS_MAX {
             match Box::pin(self.repair_step(document, hashes, deadline)).await {
                 Ok(true) => return Ok(()),
-                Ok(false) | Err(CoordinatorError::TransactionConflict { .. }) => {}
+                Ok(false)
+                | Err(CoordinatorError::TransactionConflict { .. } | CoordinatorError::TransactionAborted { .. }) => {}
                 Err(error) => return Err(error),
             }
         }

@@ -78,6 +78,14 @@ impl Coordinator {
                     );
                     return if is_decided { Ok(answer) } else { Err(violation) };
                 }
+                // Nothing has happened: a fence or a reader has aborted the commit, or its time was up.
+                Err(CoordinatorError::TransactionAborted { reason, .. }) => {
+                    if backoff.pause().await {
+                        continue;
+                    }
+                    let aborted = CoordinatorError::Overloaded { what: format!("the commit was aborted: {reason}") };
+                    return Err(self.attempt_error(&backoff, write, place.hash, aborted));
+                }
                 Err(error) => return Err(self.attempt_error(&backoff, write, place.hash, error)),
             };
             if !backoff.pause().await {
@@ -98,7 +106,8 @@ impl Coordinator {
         let name = write.document.name;
         Ok(match (write.precondition, entry) {
             (Precondition::Any, _) | (Precondition::Absent, None) | (Precondition::Present, Some(_)) => None,
-            (Precondition::Version(Timestamp::ZERO), None) | (Precondition::Restored(_), _) => None,
+            (Precondition::Version(Timestamp::ZERO), None)
+            | (Precondition::Restored(_) | Precondition::Unwritten(_), _) => None,
             (Precondition::Absent, Some(_)) => Some(Refusal::Exists(name.clone())),
             (Precondition::Present, None) => Some(Refusal::NotFound(name.clone())),
             (Precondition::Version(_), None) => Some(Refusal::Version(name.clone(), Timestamp::ZERO)),

@@ -201,7 +201,7 @@ impl Coordinator {
     }
 
     /// As [`Self::pages`], for the shards that overlap a range.
-    async fn pages_within(
+    pub(crate) async fn pages_within(
         &self,
         request: PageRequest<'_>,
         range: HashRange,

@@ -48,7 +48,7 @@ pub(crate) mod prefetch;
 pub(crate) mod prefetcher;
 pub(crate) mod put;
 pub(crate) mod read;
-mod read_batch;
+pub(crate) mod read_batch;
 pub(crate) mod read_point;
 pub(crate) mod request;
 mod restore;

@@ -34,10 +34,10 @@ pub enum BatchEntry {
 }
 
 /// What a shard stores under a name.
-pub(super) struct Located {
-    shard: ShardId,
-    pub(super) stored: Stored,
-    pub(super) content: Option<EncodedDocument>,
+pub(crate) struct Located {
+    pub(crate) shard: ShardId,
+    pub(crate) stored: Stored,
+    pub(crate) content: Option<EncodedDocument>,
 }
 
 fn parse_names(names: &[String]) -> Result<Vec<DocumentName>, CoordinatorError> {
@@ -117,7 +117,7 @@ impl Coordinator {
     }
 
     /// Reads each name on the shard of its hash. Contents beyond a share of `bytes_max` are omitted.
-    pub(super) async fn read_by_hash(
+    pub(crate) async fn read_by_hash(
         &self,
         container: ContainerId,
         hashes: Vec<(DocumentName, u64)>,

@@ -69,7 +69,11 @@ impl SingleWrite<'_> {
             Outcome::Refused(Refusal::Version(_, actual)) => {
                 let expected = match self.precondition {
                     Precondition::Version(expected) => expected.0,
-                    Precondition::Any | Precondition::Absent | Precondition::Present | Precondition::Restored(_) => 0,
+                    Precondition::Any
+                    | Precondition::Absent
+                    | Precondition::Present
+                    | Precondition::Restored(_)
+                    | Precondition::Unwritten(_) => 0,
                 };
                 CoordinatorError::VersionConflict { container, document, actual: actual.0, expected }
             }

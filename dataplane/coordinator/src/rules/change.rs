@@ -315,7 +315,7 @@ impl Coordinator {
         Ok(after)
     }
 
-    /// Makes every shard reject puts that were not validated against the schemas of this container.
+    /// Makes every shard of this container reject puts that were not validated against its schemas.
     #[boxed]
     pub async fn fence_shards(&self, container: &MapContainer, limit: Duration) -> Result<(), CoordinatorError> {
         let deadline = Instant::now() + limit;
@@ -330,10 +330,10 @@ impl Coordinator {
             Ok(())
         };
         let fenced = async {
-            self.ask_every_shard(FAN_OUT_MAX, |shard| fence(shard, Timestamp::ZERO)).await?;
+            self.ask_shards_of(container, FAN_OUT_MAX, |shard| fence(shard, Timestamp::ZERO)).await?;
             // A transaction that prepared before the fences could still commit. It began before this timestamp.
             let now = self.now(limit).await?;
-            self.ask_every_shard(FAN_OUT_MAX, |shard| fence(shard, now)).await
+            self.ask_shards_of(container, FAN_OUT_MAX, |shard| fence(shard, now)).await
         };
         fenced.await.map(drop).map_err(|error| CoordinatorError::Control {
             code: Code::ShardUnavailable,

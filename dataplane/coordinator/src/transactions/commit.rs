@@ -16,7 +16,7 @@ use crate::value_directories::entry::EntryChange;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::Read;
-use phoenixmldb_shard::limits::COMMIT_PHASE_MS;
+use phoenixmldb_shard::limits::{COMMIT_PHASE_MS, LARGE_STEP_DOCUMENTS_MIN};
 use phoenixmldb_shard::txn::reservation::Claim;
 use phoenixmldb_shard::{Committed, Outcome, SessionStamp, Written};
 use phoenixmldb_store::Placement;
@@ -28,7 +28,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// How long a commit may take before others may abort it. A large one gets more time, because aborting it would only make
+/// How long a commit may take before others may abort it. Entries of value directories count as documents. A large one gets more time, because aborting it would only make
 /// its client do all the work again. That time ends with the caller's `limit`, because it is also how long the locks of a
 /// dead coordinator stay.
 fn commit_phase_ms(documents: usize, bytes: u64, limit: Duration) -> u64 {
@@ -89,7 +89,8 @@ impl Coordinator {
         // If the plan fails, nothing has been sent, and the transaction stays open: the shard map may be there a moment
         // later.
         let driver = self.plan_commit(&transaction, &buffer, limit).await.inspect_err(|error| {
-            if matches!(error.code(), Code::TxnAborted | Code::UniqueViolation | Code::SchemaViolation) {
+            if matches!(error.code(), Code::TxnAborted | Code::UniqueViolation | Code::SchemaViolation | Code::TooLarge)
+            {
                 guard.end(Err(error.clone()));
             }
         })?;
@@ -152,8 +153,9 @@ impl Coordinator {
         buffer: &Buffer,
         limit: Duration,
     ) -> Result<CommitDriver, CoordinatorError> {
+        let begun = Instant::now();
         let phase_ms = commit_phase_ms(buffer.writes.len(), buffer.bytes(), limit);
-        let deadline = Instant::now() + limit.min(Duration::from_millis(phase_ms));
+        let deadline = begun + limit.min(Duration::from_millis(phase_ms));
         let start_ts = transaction.read_ts();
         let validated = match (buffer.writes.is_empty(), transaction.validates_reads()) {
             // Without writes, the transaction takes effect at its snapshot.
@@ -167,6 +169,8 @@ impl Coordinator {
         let values = Box::pin(self.value_changes(buffer.writes.iter().collect(), start_ts, deadline)).await;
         let value_entries = values.and_then(ValueChanges::unless_violated);
         let value_entries = value_entries.map_err(|error| abort_if_outdated(transaction.handle, error))?;
+        let phase_ms = commit_phase_ms(buffer.writes.len() + value_entries.len(), buffer.bytes(), limit);
+        let deadline = begun + limit.min(Duration::from_millis(phase_ms));
         let commit_stamp = transaction.stamp.get().copied();
         // The anchor's documents are never locked, so they are free soonest.
         let contended = buffer
@@ -265,8 +269,8 @@ impl Coordinator {
     /// Commits a write that may change directories. `entries` has each document of `writes` with its placement at `start_ts`. The commit goes on if the caller goes away. If an earlier
     /// attempt was answered, returns that answer, which covers only the first document.
     ///
-    /// Errors: [`CoordinatorError::TransactionConflict`] and others, after which nothing has happened;
-    /// [`CoordinatorError::ShardUnavailable`], whose text says so if the write may still be carried out.
+    /// Errors: [`CoordinatorError::TransactionConflict`], [`CoordinatorError::TransactionAborted`] and others, after which nothing has happened;
+    /// [`CoordinatorError::WriteInDoubt`] if the write may still be carried out.
     pub(crate) async fn commit_with_directories(
         &self,
         start_ts: Timestamp,
@@ -280,6 +284,14 @@ impl Coordinator {
         // The shards refuse the writes of a container that is no longer in the map.
         let is_by_name =
             |key: &DocumentKey| map.containers.iter().any(|one| one.id == key.container && !one.is_keyed());
+        let limit = deadline.saturating_duration_since(Instant::now());
+        let changes = value_entries.len();
+        let (phase_ms, begun) = if changes < LARGE_STEP_DOCUMENTS_MIN {
+            (COMMIT_PHASE_MS, start_ts)
+        } else {
+            // Finding so many entries has taken a while, which must not come out of the time for the commit.
+            (commit_phase_ms(writes.len() + changes, 0, limit), self.now(limit).await?)
+        };
         let footprint = Footprint {
             start_ts,
             writes: writes.clone(),
@@ -297,9 +309,9 @@ impl Coordinator {
             txn: TxnId { anchor, start_ts },
             footprint: Arc::new(footprint),
             plan,
-            phase_ms: COMMIT_PHASE_MS,
-            expires: start_ts.plus_ms(COMMIT_PHASE_MS),
-            deadline: deadline.min(Instant::now() + Duration::from_millis(COMMIT_PHASE_MS)),
+            phase_ms,
+            expires: begun.plus_ms(phase_ms),
+            deadline: deadline.min(Instant::now() + Duration::from_millis(phase_ms)),
             stamp,
             commit_stamp: None,
             result: Vec::new(),
@@ -309,7 +321,6 @@ impl Coordinator {
         let (sender, receiver) = oneshot::channel();
         // Fails if the caller has gone. The client can repeat the write with the same stamp.
         tokio::spawn(driver.run(move |result| drop(sender.send(result))));
-        let unavailable = |tried| CoordinatorError::ShardUnavailable { shard: anchor, tried };
         let error = match receiver.await {
             Ok(Ok(commit_ts)) => {
                 let written = entries.iter().map(|(_, entry)| Written {
@@ -320,16 +331,21 @@ impl Coordinator {
             }
             Ok(Err(error)) => error,
             Err(_) => {
-                return Err(unavailable("the commit ended without a response; it may still be applied".into()));
+                let tried = "the commit ended without a response".to_owned();
+                return Err(CoordinatorError::WriteInDoubt { shard: anchor, tried });
             }
         };
         if let Some(answer) = findings.earlier_answer.lock().take() {
             return Ok(answer);
         }
         Err(match error {
-            CoordinatorError::TransactionAborted { reason, .. } => {
-                findings.failure.lock().take().unwrap_or_else(|| unavailable(reason))
-            }
+            CoordinatorError::TransactionAborted { .. } => match findings.failure.lock().take() {
+                // The shard would name the time that was left for its step.
+                Some(CoordinatorError::Deadline { .. }) => {
+                    CoordinatorError::Deadline { limit: limit.min(Duration::from_millis(phase_ms)) }
+                }
+                failure => failure.unwrap_or(error),
+            },
             CoordinatorError::TransactionUnknown { reason, .. } => {
                 CoordinatorError::WriteInDoubt { shard: anchor, tried: reason }
             }

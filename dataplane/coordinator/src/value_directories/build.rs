@@ -1,22 +1,24 @@
-//! Works through the documents or the entries of a value directory, one page and one transaction at a time.
+//! Takes a value directory through its steps.
 //!
-//! A page reads a snapshot, and adds the entries that are missing in it. A concurrent write that adds or removes one of those values
-//! changes the same entry, so one of the two is repeated. Every page can be repeated, and so can a whole job.
+//! ```text
+//!  leader of the timestamp oracle   fences the shards, and divides a build into a part for each; removes a dropped directory
+//!  leader of a shard                enters the documents of its part, and reports its progress
+//!  control plane                    keeps that progress for the next leader, and ends the build with its last part
+//! ```
+//!
+//! Until an upgrade from 0.6.0 is finalized, the leader of the oracle builds alone, and dropped directories keep their entries.
 
-use super::claims::Found;
-use super::entry::{EntryChange, directory_prefix};
+use super::page::PartJob;
+use super::survey::{Listing, with_directories};
 use crate::coordinator::Coordinator;
-use crate::documents::shard_pages::merge_pages;
-use crate::limits::{
-    BUILD_FAILURE_EXAMPLES_MAX, BUILD_REPORT_MS, FAILURE_SEARCH_SHARE, FAN_OUT_MAX, VALUE_DIRECTORY_PAGE_DOCUMENTS,
-};
-use futures::{StreamExt, TryStreamExt};
+use crate::limits::{BUILD_HALVINGS_MAX, BUILD_REPORT_MS, BUILD_REPORT_MS_MAX, BUILD_REPORTING_NODES, FAN_OUT_MAX};
+use phoenixmldb_memory::Account;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::transport::{PageRequest, Read};
+use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::value_directory::{BuildFailure, DirectoryStep};
+use phoenixmldb_types::value_directory::{BuildPart, DirectoryStep};
 use phoenixmldb_types::{
-    ContainerChange, ContainerId, DirectoryState, DocumentName, IndexChange, MapContainer, Timestamp, ValueDirectory,
+    Code, ContainerChange, DirectoryState, Feature, HashRange, IndexChange, MapContainer, ShardId, ValueDirectory,
     boxed,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,216 +27,184 @@ use tokio::time::Instant;
 
 type Result<T> = std::result::Result<T, CoordinatorError>;
 
+/// What a node has to do for a directory.
+#[derive(Clone, Copy)]
+pub struct DirectoryDuties<'a> {
+    pub leads_oracle: bool,
+    /// The shards that it leads.
+    pub shards: &'a BTreeSet<ShardId>,
+    /// Why it must not add entries now.
+    pub obstacle: Option<&'a str>,
+}
+
 /// How far a node has got with the current step of one directory.
 #[derive(Default)]
 pub struct DirectoryJob {
     is_fenced: bool,
-    after: Option<DocumentName>,
-    documents_rejected: u64,
-    documents_done: u64,
+    parts: BTreeMap<HashRange, PartJob>,
+    reported: Vec<BuildPart>,
     reported_at: Option<Instant>,
 }
 
-/// How the directories differ from one page of documents.
-#[derive(Default)]
-pub(crate) struct PageSurvey {
-    pub(crate) missing: Vec<EntryChange>,
-    /// The documents that lack an entry.
-    pub(crate) unentered: BTreeSet<DocumentName>,
-    /// The documents that an index rejects, each with the reason.
-    pub(crate) rejected: BTreeMap<DocumentName, String>,
-    pub(crate) documents: usize,
-    /// The last name, if more follow.
-    pub(crate) end: Option<DocumentName>,
-}
-
 impl Coordinator {
-    /// Does one page of the work for a pending directory, and tells the control plane after the last.
+    /// Does the next piece of this node's work for a pending directory. Returns whether more can follow at once.
     #[boxed]
     pub async fn advance_directory<'a>(
         &'a self,
         container: &'a MapContainer,
         directory: &'a ValueDirectory,
         job: &'a mut DirectoryJob,
+        duties: DirectoryDuties<'a>,
         limit: Duration,
-    ) -> Result<()> {
-        let deadline = Instant::now() + limit;
+    ) -> Result<bool> {
+        let is_distributed = self.require(Feature::DirectoryBuilds).is_ok();
+        let is_building = directory.state == DirectoryState::Building;
+        if is_building && container.index_changes.is_cancelled {
+            // It was canceled before the upgrade.
+            if is_distributed && duties.leads_oracle {
+                self.report_step(container, DirectoryStep::new(directory, Some(DirectoryState::Canceled))).await?;
+            }
+            return Ok(false);
+        }
+        if is_building && !directory.parts.is_empty() {
+            let map = self.router().map()?;
+            let is_led = |hash| map.shards.locate(hash).is_some_and(|shard| duties.shards.contains(&shard.id));
+            let own = directory.parts.iter().filter(|part| part.finished_at.is_none() && is_led(part.range.first));
+            let own = Vec::from_iter(own.cloned());
+            return self.build_parts(container, directory, job, &own, duties, limit).await;
+        }
+        if !duties.leads_oracle {
+            return Ok(false);
+        }
         if !job.is_fenced && !planted::on(Bug::DirectoryWithoutFence) {
             self.fence_shards(container, limit).await?;
             job.is_fenced = true;
         }
-        let at = self.now(limit).await?;
-        let next = match directory.state {
-            DirectoryState::Building => {
-                let is_built = |other: &ValueDirectory| other.number == directory.number;
-                let rebuilt = with_built_formats(container);
-                let survey = self.survey_values(&rebuilt, &is_built, job.after.as_ref(), at, deadline).await?;
-                self.commit_entries(at, survey.missing, deadline).await?;
-                let rejected = job.documents_rejected + survey.rejected.len() as u64;
-                if survey.end.is_some() {
-                    job.after = survey.end;
-                    job.documents_rejected = rejected;
-                    job.documents_done += survey.documents as u64;
-                    if job.reported_at.is_some_and(|at| at.elapsed() < Duration::from_millis(BUILD_REPORT_MS)) {
-                        return Ok(());
-                    }
-                    job.reported_at = Some(Instant::now());
-                    Some(DirectoryState::Building)
-                } else if rejected == 0 {
-                    Some(DirectoryState::Complete(self.now(limit).await?))
+        if is_building && !is_distributed {
+            return self.build_parts(container, directory, job, &[BuildPart::new(HashRange::ALL)], duties, limit).await;
+        }
+        self.step_after_fence(container, directory, limit).await.map(|()| false)
+    }
+
+    /// Takes the step of a directory that only waited for all shards to enforce the container's revision.
+    #[boxed]
+    pub(crate) async fn step_after_fence<'a>(
+        &'a self,
+        container: &'a MapContainer,
+        directory: &'a ValueDirectory,
+        limit: Duration,
+    ) -> Result<()> {
+        let deadline = Instant::now() + limit;
+        let is_distributed = self.require(Feature::DirectoryBuilds).is_ok();
+        let step = match directory.state {
+            DirectoryState::Building if directory.parts.is_empty() => {
+                let (at, range) = (self.now(limit).await?, container.partitioner().range());
+                let (first, _) =
+                    self.listed_within(container, Listing { range, after: None, count: 1 }, at, deadline).await?;
+                if first.is_empty() {
+                    DirectoryStep::new(directory, Some(DirectoryState::Complete(at)))
+                } else if is_distributed {
+                    let map = self.router().map()?;
+                    let ranges = map.shards.overlapping(range).filter_map(|shard| shard.range.intersection(range));
+                    let parts = ranges.map(BuildPart::new).collect();
+                    DirectoryStep { parts, ..DirectoryStep::new(directory, Some(DirectoryState::Building)) }
                 } else {
-                    Some(DirectoryState::Failed(BuildFailure::new(rejected)))
-                }
-            }
-            DirectoryState::Retiring => Some(DirectoryState::Sweeping),
-            DirectoryState::Sweeping => {
-                let (id, prefix) = (container.id.value_directories(), directory_prefix(directory));
-                let (names, end) = self.page_of_names(container, id, &prefix, job.after.as_ref(), at, deadline).await?;
-                let deletions = names.into_iter().map(|name| EntryChange::deletion(container, name));
-                self.commit_entries(at, deletions.collect(), deadline).await?;
-                if end.is_some() {
-                    job.after = end;
                     return Ok(());
                 }
-                None
             }
-            DirectoryState::Complete(_) | DirectoryState::Failed(_) => return Ok(()),
+            DirectoryState::Retiring => DirectoryStep::new(directory, Some(DirectoryState::Sweeping)),
+            DirectoryState::Sweeping if is_distributed => {
+                let command = &ShardCommand::RemoveDirectory { container: container.id, number: directory.number };
+                let remove = |shard| self.send_idempotent(shard, command, deadline);
+                let outcomes = self.ask_shards_of(container.id, FAN_OUT_MAX, remove).await?;
+                if outcomes.iter().any(|(_, outcome)| *outcome != Outcome::Done) {
+                    // A shard is being split.
+                    return Ok(());
+                }
+                DirectoryStep::new(directory, None)
+            }
+            DirectoryState::Building
+            | DirectoryState::Sweeping
+            | DirectoryState::Complete(_)
+            | DirectoryState::Failed(_)
+            | DirectoryState::Canceled
+            | DirectoryState::Replaced => return Ok(()),
         };
-        let step = DirectoryStep {
-            number: directory.number,
-            revision: directory.revision,
-            documents_done: job.documents_done,
-            next,
-        };
+        self.report_step(container, step).await
+    }
+
+    async fn report_step(&self, container: &MapContainer, step: DirectoryStep) -> Result<()> {
         let change = ContainerChange::Indexes(IndexChange::Advance(step));
         self.control().change_container(&container.name, change, None).await.map(drop)
     }
 
-    /// Searches for some of the documents that a failed index rejects, and describes them. Their names are stored nowhere
-    /// else, so that a purge removes them. `None`: the index has not failed, or the caller may not see names.
-    #[boxed]
-    pub async fn rejected_examples<'a>(
-        &'a self,
-        container: &'a MapContainer,
-        index: &'a str,
-        limit: Duration,
-    ) -> Option<String> {
-        let failed = container.directory_of(index).filter(|_| self.may_see_names(container))?;
-        let DirectoryState::Failed(failure) = &failed.state else { return None };
-        let wanted = usize::try_from(failure.documents).unwrap_or(usize::MAX).min(BUILD_FAILURE_EXAMPLES_MAX);
-        let deadline = Instant::now() + limit / FAILURE_SEARCH_SHARE;
-        // A failed directory keeps its entries, but only a maintained one is surveyed.
-        let mut surveyed = container.clone();
-        surveyed.index_changes.directories = vec![ValueDirectory { state: DirectoryState::Building, ..failed.clone() }];
-        let mut examples = Vec::new();
-        let search = async {
-            let mut after = None;
-            loop {
-                let at = self.now(deadline.saturating_duration_since(Instant::now())).await?;
-                let survey = self.survey_values(&surveyed, &|_| true, after.as_ref(), at, deadline).await?;
-                let found = survey.rejected.into_iter().map(|(name, fault)| format!("{name} {fault}"));
-                examples.extend(found.take(wanted - examples.len()));
-                after = survey.end;
-                if after.is_none() || examples.len() == wanted {
-                    return Ok::<_, CoordinatorError>(());
-                }
-            }
-        };
-        if !matches!(tokio::time::timeout_at(deadline, search).await, Ok(Ok(()))) {
-            let list = format!("phoenixmldb-cluster index ls {} --timeout 10m", container.name);
-            examples.push(format!("the search for them did not finish; to search longer: {list}"));
-        } else if examples.is_empty() {
-            examples.push("none was found again, so a rebuild may succeed".to_owned());
-        } else if failure.documents > examples.len() as u64 {
-            examples.push("…".to_owned());
-        }
-        Some(examples.join("; "))
-    }
-
-    /// The names of one page, and the last of them if more follow.
-    async fn page_of_names(
+    /// Does one page of each part. A part that fails does not hold up the others.
+    async fn build_parts(
         &self,
         container: &MapContainer,
-        id: ContainerId,
-        prefix: &str,
-        after: Option<&DocumentName>,
-        at: Timestamp,
-        deadline: Instant,
-    ) -> Result<(Vec<DocumentName>, Option<DocumentName>)> {
-        let count = VALUE_DIRECTORY_PAGE_DOCUMENTS;
-        let request = PageRequest {
-            container: id,
-            prefix,
-            delimiter: "",
-            after: after.map(DocumentName::as_str),
-            count,
-            read: Read::At(at),
-            schema_revision: None,
+        directory: &ValueDirectory,
+        job: &mut DirectoryJob,
+        own: &[BuildPart],
+        duties: DirectoryDuties<'_>,
+        limit: Duration,
+    ) -> Result<bool> {
+        job.parts.retain(|range, _| own.iter().any(|part| part.range == *range));
+        let narrowed = with_directories(container, |known| known.number == directory.number);
+        let (mut has_advanced, mut failure) = (false, None);
+        for reported in own {
+            let part = job.parts.entry(reported.range).or_insert_with(|| PartJob::resume(reported));
+            if part.progress.finished_at.is_some() {
+                continue;
+            }
+            if let Some(obstacle) = duties.obstacle {
+                obstacle.clone_into(&mut part.progress.waits_for);
+                continue;
+            }
+            match Account::default().scope(self.build_page(&narrowed, part, Instant::now() + limit)).await {
+                Ok(()) => {
+                    has_advanced = true;
+                    part.halvings = part.halvings.saturating_sub(1);
+                    part.progress.waits_for.clear();
+                }
+                Err(error) => {
+                    part.halvings = BUILD_HALVINGS_MAX.min(part.halvings + 1);
+                    // A conflict with a client is no fault.
+                    if error.code() != Code::TxnConflict {
+                        part.progress.waits_for =
+                            format!("the index build failed and is retried automatically: {}", error.for_log());
+                        failure = Some(error);
+                    }
+                }
+            }
+        }
+        self.report_progress(container, directory, job).await?;
+        failure.filter(|_| !has_advanced).map_or(Ok(has_advanced), Err)
+    }
+
+    async fn report_progress(
+        &self,
+        container: &MapContainer,
+        directory: &ValueDirectory,
+        job: &mut DirectoryJob,
+    ) -> Result<()> {
+        let parts = Vec::from_iter(job.parts.values().map(|part| part.progress.clone()));
+        let outcome = BuildPart::outcome(&parts);
+        let nodes = self.router().map()?.nodes.len().min(directory.parts.len()) as u64;
+        let interval_ms = BUILD_REPORT_MS_MAX.min(BUILD_REPORT_MS * nodes.div_ceil(BUILD_REPORTING_NODES).max(1));
+        let is_recent = job.reported_at.is_some_and(|at| at.elapsed() < Duration::from_millis(interval_ms));
+        // The end is reported until the map shows it, because a control plane that is recovered from an older map forgets it.
+        let is_known = if outcome == DirectoryState::Building { is_recent } else { is_recent && parts == job.reported };
+        if is_known || parts.iter().all(|part| directory.parts.contains(part)) {
+            return Ok(());
+        }
+        let step = if directory.parts.is_empty() {
+            let documents_done = parts.iter().map(|part| part.documents).sum();
+            DirectoryStep { documents_done, ..DirectoryStep::new(directory, Some(outcome)) }
+        } else {
+            DirectoryStep { parts: parts.clone(), ..DirectoryStep::new(directory, Some(DirectoryState::Building)) }
         };
-        let pages = self.pages(request, deadline).await?;
-        let (listed, has_more) = merge_pages(&container.name, id, pages, count as usize);
-        let names = Vec::from_iter(listed.into_iter().map(|info| info.stored.name));
-        let end = names.last().filter(|_| has_more).cloned();
-        Ok((names, end))
+        self.report_step(container, step).await?;
+        (job.reported, job.reported_at) = (parts, Some(Instant::now()));
+        Ok(())
     }
-
-    /// Compares one page of documents with the chosen directories.
-    #[boxed]
-    pub(crate) async fn survey_values<'a>(
-        &'a self,
-        container: &'a MapContainer,
-        is_chosen: &'a (dyn Fn(&ValueDirectory) -> bool + Sync),
-        after: Option<&'a DocumentName>,
-        at: Timestamp,
-        deadline: Instant,
-    ) -> Result<PageSurvey> {
-        let (names, end) = self.page_of_names(container, container.id, "", after, at, deadline).await?;
-        let reads = Vec::from_iter(names.iter().map(|name| self.stored_claims(container, name.clone(), at, deadline)));
-        let all: Vec<_> = futures::stream::iter(reads).buffered(FAN_OUT_MAX).try_collect().await?;
-        let chosen =
-            BTreeSet::from_iter(container.maintained_directories().filter(|one| is_chosen(one)).map(|one| one.number));
-        let mut survey = PageSurvey { documents: names.len(), end, ..PageSurvey::default() };
-        let mut reads = Vec::new();
-        for (name, claimed) in names.iter().zip(&all) {
-            let faults = claimed.faults.iter().filter(|(directory, _)| chosen.contains(directory));
-            survey.rejected.extend(faults.map(|(_, fault)| (name.clone(), fault.clone())));
-            for wanted in claimed.values.values().filter(|wanted| chosen.contains(&wanted.directory.number)) {
-                reads.push(async move {
-                    let found = match self.find_entry(wanted, at, deadline).await? {
-                        Found::Held(holder) => self
-                            .verified_holder(wanted, holder, at, deadline)
-                            .await?
-                            .map_or(Found::Missing, Found::Held),
-                        found => found,
-                    };
-                    Ok::<_, CoordinatorError>((wanted, found))
-                });
-            }
-        }
-        let found: Vec<_> = futures::stream::iter(reads).buffered(FAN_OUT_MAX).try_collect().await?;
-        let mut entered = BTreeMap::new();
-        for (wanted, found) in found {
-            let holder = match found {
-                Found::Entered => continue,
-                Found::Held(holder) => holder,
-                Found::Missing => entered.entry(wanted.name()).or_insert_with(|| wanted.document.clone()).clone(),
-            };
-            if holder == wanted.document {
-                survey.missing.push(wanted.put());
-                survey.unentered.insert(holder);
-            } else {
-                survey.rejected.insert(wanted.document.clone(), format!("has the same value as {holder}"));
-            }
-        }
-        Ok(survey)
-    }
-}
-
-/// A build checks the documents by the format that it produces, while writes still keep to the earlier one.
-fn with_built_formats(container: &MapContainer) -> MapContainer {
-    let mut rebuilt = container.clone();
-    for directory in &mut rebuilt.index_changes.directories {
-        directory.format = container.format_after_build(directory);
-    }
-    rebuilt
 }

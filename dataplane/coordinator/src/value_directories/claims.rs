@@ -3,6 +3,7 @@
 //! The values that a write replaces are those of the document at the start timestamp. The commit fails if the document has changed
 //! since, so they are still its values then.
 
+use super::budget::EntryBudget;
 use super::entry::{EntryChange, Wanted, directory_prefix, hash_of, holder_of};
 use crate::change::{DocumentKey, Write};
 use crate::coordinator::Coordinator;
@@ -13,8 +14,9 @@ use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::error::{CoordinatorError, Duplicate};
 use phoenixmldb_protocol::indexing::values::ValueCollector;
 use phoenixmldb_protocol::limits::INDEXED_VALUES_MAX;
-use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
+use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest, Stored};
 use phoenixmldb_shard::Change;
+use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::posting::{Claim, ClaimedValue};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DirectoryState, DocumentName, MapContainer, Timestamp, boxed};
@@ -76,6 +78,16 @@ pub(super) enum Found {
     Held(DocumentName),
 }
 
+impl Found {
+    pub(super) fn of(wanted: &Wanted<'_>, stored: &Stored, entry: &EncodedDocument) -> Self {
+        match holder_of(&wanted.value, entry) {
+            Some(holder) if holder != wanted.document => Self::Held(holder),
+            Some(_) | None if stored.content_hash == wanted.document_hash => Self::Entered,
+            Some(_) | None => Self::Missing,
+        }
+    }
+}
+
 /// What a commit means for the value directories.
 #[derive(Default)]
 pub(crate) struct ValueChanges {
@@ -108,6 +120,10 @@ impl<'a> Transition<'a> {
         self.new.values.iter().filter(|(name, wanted)| {
             self.old.values.get(*name).is_none_or(|had| had.document_hash != wanted.document_hash)
         })
+    }
+
+    fn lost_values(&self) -> impl Iterator<Item = (&DocumentName, &Wanted<'a>)> {
+        self.old.values.iter().filter(|(name, _)| !self.new.values.contains_key(*name))
     }
 
     fn entry_key(&self, name: &DocumentName) -> DocumentKey {
@@ -154,23 +170,7 @@ impl Coordinator {
         let request = ReadRequest { container, name, read: Read::At(at), content: ContentWanted::Whole };
         let (found, ..) = self.read_stored(hash_of(wanted.container, name.as_str()), request, deadline).await?;
         let Some((stored, Some(entry))) = found else { return Ok(Found::Missing) };
-        Ok(match holder_of(&wanted.value, &entry) {
-            Some(holder) if holder != wanted.document => Found::Held(holder),
-            Some(_) | None if stored.content_hash == wanted.document_hash => Found::Entered,
-            Some(_) | None => Found::Missing,
-        })
-    }
-
-    /// The other document that has a value of a unique index at a timestamp.
-    pub(super) async fn verified_holder(
-        &self,
-        wanted: &Wanted<'_>,
-        holder: DocumentName,
-        at: Timestamp,
-        deadline: Instant,
-    ) -> Result<Option<DocumentName>> {
-        let claimed = self.stored_claims(wanted.container, holder.clone(), at, deadline).await?;
-        Ok(claimed.values.contains_key(&wanted.name()).then_some(holder))
+        Ok(Found::of(wanted, &stored, &entry))
     }
 
     fn unique_violation(&self, wanted: &Wanted<'_>, other: &DocumentName) -> CoordinatorError {
@@ -208,7 +208,8 @@ impl Coordinator {
 
     /// Of two writes that claim the same value, the later one in `writes` is the violation.
     ///
-    /// Error: [`CoordinatorError::SchemaChanged`] if a document was encoded for other directories.
+    /// Error: [`CoordinatorError::SchemaChanged`] if a document was encoded for other directories; the writes exceed the
+    /// [`EntryBudget`].
     pub(crate) async fn value_changes(
         &self,
         writes: Vec<(&DocumentKey, &Write)>,
@@ -218,6 +219,7 @@ impl Coordinator {
         let map = self.router().map()?;
         let containers = map.containers.iter().filter(|known| known.maintained_directories().next().is_some());
         let containers = BTreeMap::from_iter(containers.map(|container| (container.id, container)));
+        let mut budget = EntryBudget::new();
         let mut reads = Vec::new();
         for (key, write) in writes {
             let Some(&container) = containers.get(&key.container) else { continue };
@@ -230,6 +232,7 @@ impl Coordinator {
                 }
                 Change::Delete | Change::Expire => Claimed::default(),
             };
+            budget.spend(new.values.len(), 0)?;
             let key = key.clone();
             reads.push(async move {
                 let old = self.stored_claims(container, key.name.clone(), start_ts, deadline).await?;
@@ -239,7 +242,13 @@ impl Coordinator {
         if reads.is_empty() {
             return Ok(ValueChanges::default());
         }
-        let transitions: Vec<_> = futures::stream::iter(reads).buffered(FAN_OUT_MAX).try_collect().await?;
+        let mut reads = futures::stream::iter(reads).buffered(FAN_OUT_MAX);
+        let mut transitions = Vec::new();
+        while let Some(write) = reads.try_next().await? {
+            budget.spend(write.old.values.len(), write.written_values().count() + write.lost_values().count())?;
+            transitions.push(write);
+        }
+        budget.announce()?;
         let released = self.released_entries(&transitions, start_ts, deadline).await?;
         let holders = self.holders(&transitions, start_ts, deadline).await?;
         Ok(self.resolve_claims(&transitions, released, &holders))
@@ -270,7 +279,7 @@ impl Coordinator {
                 let kept = holders.get(&entry).filter(|holder| keeps(&entry, holder));
                 let holder = kept.or_else(|| taken.get(&entry).map(|other| &transitions[*other].key.name));
                 match holder.filter(|holder| **holder != write.key.name) {
-                    None => added.push(wanted),
+                    None => added.push((name, wanted)),
                     // Also if the document had the value before: it may be moving to a shard that a build has already read.
                     Some(other) => violation = violation.or_else(|| Some(self.unique_violation(wanted, other))),
                 }
@@ -280,8 +289,8 @@ impl Coordinator {
                 rejected.push(position);
                 continue;
             }
-            for wanted in added {
-                let entry = wanted.put();
+            for (name, wanted) in added {
+                let entry = wanted.put_as(name.clone());
                 if wanted.value.is_exclusive && !planted::on(Bug::UniqueIgnoresOwnCommit) {
                     taken.insert(entry.key.clone(), position);
                 }
@@ -319,19 +328,20 @@ impl Coordinator {
         at: Timestamp,
         deadline: Instant,
     ) -> Result<Vec<(usize, EntryChange)>> {
-        let mut releases = Vec::new();
-        for (position, Transition { container, old, new, .. }) in transitions.iter().enumerate() {
-            for (name, had) in old.values.iter().filter(|(name, _)| !new.values.contains_key(*name)) {
-                releases.push(async move {
-                    let is_foreign =
-                        may_be_shared(had) && matches!(self.find_entry(had, at, deadline).await?, Found::Held(_));
-                    let deletion = (!is_foreign).then(|| (position, EntryChange::deletion(container, name.clone())));
-                    Ok::<_, CoordinatorError>(deletion)
-                });
-            }
+        let lost = || {
+            transitions
+                .iter()
+                .enumerate()
+                .flat_map(|(position, write)| write.lost_values().map(move |lost| (position, lost)))
+        };
+        let shared = Vec::from_iter(lost().map(|(_, lost)| lost).filter(|(_, had)| may_be_shared(had)));
+        let mut found = self.find_entries(&shared, at, deadline).await?.into_iter();
+        let mut released = Vec::new();
+        for (position, (name, had)) in lost() {
+            let is_foreign = may_be_shared(had) && matches!(found.next(), Some(Found::Held(_)));
+            released.extend((!is_foreign).then(|| (position, EntryChange::deletion(had.container, name.clone()))));
         }
-        let released: Vec<_> = futures::stream::iter(releases).buffer_unordered(FAN_OUT_MAX).try_collect().await?;
-        Ok(released.into_iter().flatten().collect())
+        Ok(released)
     }
 
     /// For the exclusive entries that the writes would put: the other documents that have them at the timestamp.
@@ -341,27 +351,26 @@ impl Coordinator {
         at: Timestamp,
         deadline: Instant,
     ) -> Result<BTreeMap<DocumentKey, DocumentName>> {
-        let written = &BTreeMap::from_iter(transitions.iter().map(|one| (one.key.clone(), one)));
-        let mut reads = Vec::new();
+        let mut claimed = Vec::new();
         for write in transitions {
             for (name, wanted) in write.written_values().filter(|(_, wanted)| wanted.value.is_exclusive) {
                 let is_own = !may_be_shared(wanted) || planted::on(Bug::UniqueMoveTakesEntry);
-                if is_own && write.old.values.contains_key(name) {
-                    continue;
+                if !(is_own && write.old.values.contains_key(name)) {
+                    claimed.push((name, wanted));
                 }
-                reads.push(async move {
-                    let Found::Held(holder) = self.find_entry(wanted, at, deadline).await? else { return Ok(None) };
-                    let key = DocumentKey { container: write.container.id, name: holder.clone() };
-                    let holder = match written.get(&key) {
-                        Some(other) => other.old.values.contains_key(name).then_some(holder),
-                        None => self.verified_holder(wanted, holder, at, deadline).await?,
-                    };
-                    Ok::<_, CoordinatorError>(holder.map(|holder| (write.entry_key(name), holder)))
-                });
             }
         }
-        let found: Vec<_> = futures::stream::iter(reads).buffer_unordered(FAN_OUT_MAX).try_collect().await?;
-        Ok(found.into_iter().flatten().collect())
+        let found = self.verified_entries(&claimed, at, deadline).await?;
+        let mut holders = BTreeMap::new();
+        for ((name, wanted), found) in claimed.into_iter().zip(found) {
+            if let Found::Held(holder) = found {
+                holders.insert(
+                    DocumentKey { container: wanted.container.id.value_directories(), name: name.clone() },
+                    holder,
+                );
+            }
+        }
+        Ok(holders)
     }
 }
 

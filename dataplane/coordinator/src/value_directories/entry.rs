@@ -14,7 +14,7 @@ use base64::prelude::BASE64_STANDARD;
 use phoenixmldb_shard::Change;
 use phoenixmldb_store::posting::{ClaimSource, Group, ValueKey};
 use phoenixmldb_store::{EncodedDocument, Placement};
-use phoenixmldb_types::value_directory::placing_part;
+use phoenixmldb_types::value_directory::{entry_prefix, placing_part};
 use phoenixmldb_types::{DocumentName, MapContainer, Metadata, Timestamp, ValueDirectory};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::digest::{SHA256, digest};
@@ -24,7 +24,7 @@ const HOLDER: &str = "holder";
 
 /// What the names of all entries of a directory begin with.
 pub(super) fn directory_prefix(directory: &ValueDirectory) -> String {
-    format!("{:x}/", directory.number)
+    entry_prefix(directory.number)
 }
 
 pub(super) fn bucket_prefix(directory: &ValueDirectory, bucket: Group) -> String {
@@ -36,7 +36,7 @@ pub(super) fn hash_of(container: &MapContainer, entry: &str) -> u64 {
     container.partitioner().hash(placing_part(entry))
 }
 
-fn short_hash(bytes: &[u8]) -> [u8; 16] {
+pub(super) fn short_hash(bytes: &[u8]) -> [u8; 16] {
     *digest(&SHA256, bytes).as_ref().first_chunk().expect("SHA-256 has 32 bytes")
 }
 
@@ -97,12 +97,13 @@ impl Wanted<'_> {
         name_of(self.directory, &self.value, &self.document)
     }
 
-    pub(super) fn put(&self) -> EntryChange {
+    /// `name` is that of its entry.
+    pub(super) fn put_as(&self, name: DocumentName) -> EntryChange {
         let entry =
             EncodedDocument::directory_entry(Placement { hash: self.document_hash, created_ts: Timestamp::ZERO });
         let metadata = self.value.is_exclusive.then(|| seal(&self.value, &self.document)).flatten();
         let change = Change::Put(EncodedDocument { metadata, ..entry });
-        EntryChange { change, ..EntryChange::deletion(self.container, self.name()) }
+        EntryChange { change, ..EntryChange::deletion(self.container, name) }
     }
 }
 

@@ -8,12 +8,17 @@
 //! |---|---|
 //! | `entry` | the name and the content of an entry |
 //! | `claims` | the entries that a commit has to change, and the writes that violate an index |
-//! | `build` | enters existing documents, checks them, and deletes the entries of a dropped index |
+//! | `budget` | how many entries a write or a page may change |
+//! | `survey` | compares stored documents with their entries |
+//! | `build`, `page` | the steps of a directory; enters existing documents |
 //! | `lookup` | the shards of the documents that have some values |
 
+pub(crate) mod budget;
 mod build;
 pub(crate) mod claims;
 pub(crate) mod entry;
 mod lookup;
+mod page;
+mod survey;
 
-pub use build::DirectoryJob;
+pub use build::{DirectoryDuties, DirectoryJob};

@@ -202,6 +202,9 @@ impl Replicas {
             if group.is_disk_full() {
                 return Err(BuildError::Failed(TransportError::ReadOnly("the disk is full".to_owned())));
             }
+            if let Some(obstacle) = self.build_obstacle(&container).filter(|_| container.index_changes.is_building()) {
+                return Err(BuildError::Failed(TransportError::ReadOnly(obstacle)));
+            }
             let guard = self.state_changes(shard).guard();
             let is_yielding = self.foreground.is_active();
             let read = || next_command(&*self.kv().snapshot(), shard, &container, is_yielding, &mut resting);

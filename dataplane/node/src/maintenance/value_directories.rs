@@ -1,12 +1,14 @@
 //! Builds the value directories of global and unique indexes, and deletes those of dropped ones.
 //!
-//! Like all work that spans the shards, it falls to the leader of the timestamp oracle. Its successor begins the step again.
+//! The leader of each shard enters the documents of that shard. The steps that span all shards fall to the leader of the timestamp
+//! oracle.
 
-use crate::limits::DIRECTORY_REPAIR_PAGE_MS_MAX;
+use crate::limits::{BUILD_DISK_BYTES_MAX, BUILD_DISK_BYTES_PER_DOCUMENT, DIRECTORY_REPAIR_PAGE_MS_MAX};
 use crate::replicas::Replicas;
-use phoenixmldb_coordinator::DirectoryJob;
+use phoenixmldb_coordinator::{DirectoryDuties, DirectoryJob};
 use phoenixmldb_runtime::jobs::{Failure, Job, Next};
-use phoenixmldb_types::{Code, ContainerId, DirectoryState};
+use phoenixmldb_store::tally;
+use phoenixmldb_types::{ContainerId, DirectoryState, MapContainer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,28 +25,53 @@ impl DirectoryBuilds {
     }
 }
 
-/// A step does one page of each pending directory.
+impl Replicas {
+    /// Why this node pauses the build of a global index, both of its directory and of its local part. A node that has become
+    /// read-only would stay so after the index is dropped, because it then needs more free space than it had before.
+    pub(crate) fn build_obstacle(&self, container: &MapContainer) -> Option<String> {
+        let spare_bytes = self.spare_disk_bytes();
+        let is_building = container.maintained_directories().any(|known| known.state == DirectoryState::Building);
+        if !is_building || spare_bytes >= BUILD_DISK_BYTES_MAX {
+            return None;
+        }
+        let (map, view) = (self.map()?, self.kv().snapshot());
+        let tallies =
+            map.shards.shards.iter().filter_map(|shard| tally::newest(&*view, shard.id, container.id).ok()?);
+        let documents: u64 = tallies.map(|counted| counted.parsed.0).sum();
+        let needed_bytes = BUILD_DISK_BYTES_MAX.min(documents.saturating_mul(BUILD_DISK_BYTES_PER_DOCUMENT));
+        (spare_bytes < needed_bytes).then(|| {
+            format!(
+                "the build needs {} MiB of free disk space beyond the reserve of {}; free some space, or drop the index",
+                needed_bytes.div_ceil(1 << 20),
+                self.own()
+            )
+        })
+    }
+}
+
+/// A step does one page of each part that this node has of a pending directory.
 #[phoenixmldb_types::boxed]
 impl Job for DirectoryBuilds {
     async fn step(&mut self) -> Result<Next, Failure> {
         let Self { replicas, jobs } = self;
         let mut earlier = std::mem::take(jobs);
-        let Some(map) = replicas.map().filter(|map| replicas.leads_oracle() && !map.shards.awaits_repair()) else {
+        let Some(map) = replicas.map().filter(|map| !map.shards.awaits_repair()) else {
             return Ok(Next::Later);
         };
+        let is_pending =
+            |container: &&MapContainer| container.index_changes.directories.iter().any(|one| one.is_pending());
         let mut has_advanced = false;
         let mut failure = None;
-        for container in &map.containers {
+        for container in Vec::from_iter(map.containers.iter().filter(is_pending)) {
+            let (shards, obstacle) = (&replicas.led(), replicas.build_obstacle(container));
+            let duties =
+                DirectoryDuties { leads_oracle: replicas.leads_oracle(), shards, obstacle: obstacle.as_deref() };
             for directory in container.index_changes.directories.iter().filter(|directory| directory.is_pending()) {
                 let key = (container.id, directory.revision);
                 let job = jobs.entry(key).or_insert(earlier.remove(&key).unwrap_or_default());
-                if directory.state == DirectoryState::Building && container.index_changes.is_cancelled {
-                    continue;
-                }
                 let limit = Duration::from_millis(DIRECTORY_REPAIR_PAGE_MS_MAX);
-                match replicas.coordinator()?.advance_directory(container, directory, job, limit).await {
-                    Ok(()) => has_advanced = true,
-                    Err(error) if error.code() == Code::TxnConflict => {}
+                match replicas.coordinator()?.advance_directory(container, directory, job, duties, limit).await {
+                    Ok(has_more) => has_advanced |= has_more,
                     Err(error) => {
                         failure = Some(
                             format!(

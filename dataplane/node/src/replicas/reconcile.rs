@@ -280,7 +280,9 @@ impl Replicas {
                     || retention::is_needed_by_indexes(&*view, shard, one) == Ok(true)
             });
             commands.extend(changed.map(|one| ShardCommand::SetRetention(ContainerRetention::of(one))));
-            for (container, revision) in map.containers.iter().map(|one| (one.id, one.rules.schema_revision)) {
+            let fenced = map.containers.iter().filter(|one| one.rules.schema_revision > 0);
+            let fenced = fenced.filter(|one| one.partitioner().range().overlaps(placed.range));
+            for (container, revision) in fenced.map(|one| (one.id, one.rules.schema_revision)) {
                 if schema_fence::is_below(&*view, shard, container, revision) == Ok(true) {
                     commands.push(ShardCommand::FenceSchemas { container, revision, drain_below: Default::default() });
                 }
@@ -309,6 +311,10 @@ impl Replicas {
         let is_preferred = placed.replicas.first().is_some_and(|first| first.node == self.own);
         let is_building = map.containers.iter().any(|container| container.index_changes.is_building());
         is_maintained && !was_unresolved && is_preferred && was_indexed && !is_building
+    }
+
+    pub(crate) fn spare_disk_bytes(&self) -> u64 {
+        self.groups.spare_disk_bytes()
     }
 
     /// Returns whether there was nothing to do.

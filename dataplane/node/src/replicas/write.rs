@@ -177,6 +177,7 @@ impl Replicas {
             | ShardCommand::SetRetention(_)
             | ShardCommand::OpenHistory { .. }
             | ShardCommand::FenceSchemas { .. }
+            | ShardCommand::RemoveDirectory { .. }
             | ShardCommand::Columns(ColumnCommand::Build(_)) => {
                 self.while_leading(leading, self.propose(&group, token, &command)).await
             }

@@ -45,14 +45,15 @@ fn to_wire(container: &MapContainer) -> Vec<IndexInfo> {
         let (state, failure) = match directory.map(|directory| &directory.state) {
             Some(DirectoryState::Failed(failure)) => ("failed", failure_text(failure)),
             None | Some(DirectoryState::Complete(_)) if index.since <= changes.built => ("complete", String::new()),
-            _ if changes.is_cancelled => ("cancelled", String::new()),
+            _ if container.is_build_canceled(&index) => ("cancelled", String::new()),
             _ => ("building", String::new()),
         };
         IndexInfo {
             name: index.definition.name().to_owned(),
             definition: index.definition.to_string(),
             state: state.to_owned(),
-            enforced: !failure.is_empty() && directory.is_some_and(|directory| directory.stays_enforced),
+            enforced: matches!(state, "failed" | "cancelled")
+                && directory.is_some_and(|directory| directory.stays_enforced),
             failure,
             outdated: !index.is_current(),
             version: index.since,
