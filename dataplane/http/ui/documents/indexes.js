@@ -78,7 +78,7 @@ export function showIndexes(container) {
         title: "Drop this index?",
         content: [
           h("p", "", "Queries that use ", h("strong", "", index.name), " may become slower."),
-          index.definition.endsWith(" unique") && (index.state !== "failed" || index.enforced) &&
+          index.definition.endsWith(" unique") && (!["failed", "cancelled"].includes(index.state) || index.enforced) &&
           h("p", "", "Duplicate values will no longer be rejected."),
         ],
         action: "Drop index",
