@@ -38,13 +38,66 @@ pub struct DuplicateKey {
 /// those must not prevent other updates.
 #[must_use]
 pub fn added_duplicate(before: Option<&Arc<Tree>>, after: &Arc<Tree>) -> Option<DuplicateKey> {
+    duplicate_beyond(|| before.map(repeated_keys).unwrap_or_default(), after)
+}
+
+/// As [`added_duplicate`] for a tree that is stored as another document. `original` is that tree before the pending updates:
+/// a stored document, a copy of one, or a tree that the query has built.
+#[must_use]
+pub fn added_to_copy(original: &Arc<Tree>, after: &Arc<Tree>) -> Option<DuplicateKey> {
+    duplicate_beyond(|| stored_repetitions(original, original), after)
+}
+
+/// Marks a copy whose source was stored with duplicate keys.
+struct InheritedKeys {
+    keys: Vec<String>,
+    /// The tree before it was marked, whose owner may account for its memory.
+    _unmarked: Arc<Tree>,
+}
+
+fn repeated_keys(tree: &Arc<Tree>) -> Vec<String> {
+    repeated(tree).into_iter().map(|(key, _)| key.into_owned()).collect()
+}
+
+fn inherited_keys(tree: &Tree) -> Vec<String> {
+    let inherited = tree.owner().and_then(|owner| owner.downcast_ref::<InheritedKeys>());
+    inherited.map(|inherited| inherited.keys.clone()).unwrap_or_default()
+}
+
+/// The repeated keys that come from a stored document. `part` is `source`, or an unchanged copy of some of it.
+fn stored_repetitions(source: &Tree, part: &Arc<Tree>) -> Vec<String> {
+    if source.facts().is_some_and(|facts| facts.is_json) { repeated_keys(part) } else { inherited_keys(source) }
+}
+
+fn with_keys(tree: Arc<Tree>, keys: Vec<String>) -> Arc<Tree> {
+    if keys.is_empty() {
+        tree
+    } else {
+        tree.handle(None, Some(Arc::new(InheritedKeys { keys, _unmarked: tree.clone() })))
+    }
+}
+
+/// Lets a new copy of a node of `source` keep the duplicate keys with which that was stored.
+#[must_use]
+pub fn with_keys_of_source(copy: Arc<Tree>, source: &Tree) -> Arc<Tree> {
+    let keys = stored_repetitions(source, &copy);
+    with_keys(copy, keys)
+}
+
+/// Passes what [`with_keys_of_source`] has allowed a copy on to the result of modifying it.
+#[must_use]
+pub fn with_keys_of_copy(modified: Arc<Tree>, copy: &Arc<Tree>) -> Arc<Tree> {
+    if Arc::ptr_eq(&modified, copy) { modified } else { with_keys(modified, inherited_keys(copy)) }
+}
+
+fn duplicate_beyond(known: impl FnOnce() -> Vec<String>, after: &Arc<Tree>) -> Option<DuplicateKey> {
     let now = repeated(after);
     if now.is_empty() {
         return None;
     }
     let mut allowed: HashMap<String, usize> = HashMap::new();
-    for (key, _) in before.map(repeated).unwrap_or_default() {
-        *allowed.entry(key.into_owned()).or_default() += 1;
+    for key in known() {
+        *allowed.entry(key).or_default() += 1;
     }
     for (key, object) in now {
         match allowed.get_mut(&*key) {

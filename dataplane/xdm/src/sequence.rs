@@ -7,6 +7,7 @@ use crate::Str;
 use crate::atomic::Atomic;
 use crate::budget::Limit;
 use crate::error::{Result, fail};
+use crate::function::Function;
 use crate::item::{Item, atomize_node};
 use crate::limits;
 use crate::node::Node;
@@ -145,7 +146,17 @@ impl Sequence {
                 (Atomic::Integer(a, t), Atomic::Integer(b, u)) => t == u && a == b,
                 (Atomic::Boolean(a), Atomic::Boolean(b)) => a == b,
                 (Atomic::Double(a), Atomic::Double(b)) => a.to_bits() == b.to_bits(),
-                _ => false,
+                (Atomic::Decimal(a), Atomic::Decimal(b)) => a == b && a.json_zeros() == b.json_zeros(),
+                (Atomic::Date(a), Atomic::Date(b)) => a == b,
+                (Atomic::DateTime(a, t), Atomic::DateTime(b, u)) => t == u && a == b,
+                (Atomic::Base64Binary(_) | Atomic::HexBinary(_), _) => false,
+                _ => std::mem::discriminant(a) == std::mem::discriminant(b) && a.identity() == b.identity(),
+            },
+            (Self::One(Item::Function(a)), Self::One(Item::Function(b))) => match (a, b) {
+                (Function::Map(a), Function::Map(b)) => Arc::ptr_eq(a, b),
+                (Function::Array(a), Function::Array(b)) => Arc::ptr_eq(a, b),
+                (Function::Callable(a), Function::Callable(b)) => Arc::ptr_eq(a, b),
+                (Function::Map(_) | Function::Array(_) | Function::Callable(_), _) => false,
             },
             (Self::Many(a), Self::Many(b)) => a.is_same(b),
             (Self::Range(a, b), Self::Range(c, d)) => a == c && b == d,

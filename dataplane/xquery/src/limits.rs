@@ -184,6 +184,22 @@ pub const HASHED_ITEMS_MIN: usize = 16;
 /// Hashed sequences that an evaluation keeps, in sequences: one for each list in a typical predicate.
 pub const HASHED_SEQUENCES_MAX: usize = 4;
 
+/// Smallest subtree that is indexed for repeated searches, in nodes: walking a smaller one is as fast.
+pub const INDEXED_NODES_MIN: u32 = 64;
+
+/// Indexes of one kind over nodes that an evaluation keeps, in indexes: enough for a loop that alternates between objects.
+pub const INDEXED_SUBTREES_MAX: usize = 64;
+
+/// Indexes of the keys in predicates that an evaluation keeps, in indexes: one for each lookup in a typical loop.
+pub const KEYED_PREDICATES_MAX: usize = 16;
+
+/// Cached expressions that may contain each other, in levels: each level analyzes everything below it.
+pub const MEMO_LEVELS_MAX: usize = 8;
+
+/// Largest value that a sort caches for each node of an outer loop, in bytes: enough for an aggregate, but not for a copy of the
+/// node's content.
+pub const SORTED_MEMO_BYTES_MAX: u64 = 256;
+
 /// Bindings and conditions that a filter is derived from, in clauses. Relating them takes quadratic time, and the first
 /// few hundred select as well as all of them.
 pub const CHAIN_LINKS_MAX: usize = 256;

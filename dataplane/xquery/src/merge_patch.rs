@@ -72,6 +72,11 @@ impl<'a> Changes<'a> {
         self.left.insert(name, change);
     }
 
+    /// The names of the changed members, each once and in no order.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.left.keys().map(String::as_str)
+    }
+
     /// The change to an existing member, if any. Later members of the same name are removed.
     pub(crate) fn take(&mut self, name: &str) -> Option<Change<'a>> {
         self.left.get_mut(name).map(|change| std::mem::replace(change, Change::Remove))

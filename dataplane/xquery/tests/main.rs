@@ -7,6 +7,7 @@ mod approval;
 mod basex;
 mod deep;
 mod functions;
+mod growth;
 mod hostile;
 mod json;
 mod json_updates;

@@ -108,10 +108,11 @@ impl QueryRun<'_> {
     pub(crate) async fn run_here(&self, point: &ReadPoint, output: &mut ResultSender) -> Result<(), CoordinatorError> {
         let Self { coordinator, request, compiled, deadline, .. } = *self;
         let mut guard = self.guard.lock().await.take();
-        let writes = guard.as_ref().and_then(|guard| match guard.state() {
-            TransactionState::Open(buffer) => Some(buffer.writes.clone()),
-            TransactionState::Ended(_) => None,
-        });
+        let buffer = guard
+            .as_mut()
+            .filter(|guard| matches!(guard.state(), TransactionState::Open(_)))
+            .map(TransactionGuard::buffer);
+        let (writes, write_index) = buffer.map(|buffer| (buffer.writes.clone(), buffer.write_index())).unzip();
         let is_stale = request.consistency == ReadConsistency::Stale;
         let scope = ReadScope {
             query: Some(compiled.clone()),
@@ -128,6 +129,7 @@ impl QueryRun<'_> {
             allow_partial: request.allow_partial,
             transaction: self.transaction.clone(),
             writes: writes.unwrap_or_default(),
+            write_index,
             is_updating: compiled.planned.query().is_updating(),
         };
         let resolver = Arc::new(ClusterResolver::new(coordinator.clone(), scope).for_endpoint(request));
@@ -140,12 +142,17 @@ impl QueryRun<'_> {
         if request.profile && ended.is_ok() {
             output.summary.plan = profile(compiled, request, reader).await?;
         }
+        let is_updating = reader.scope.is_updating;
+        // As long as the reader shares the writes of the transaction, adding one would copy them all.
+        drop(resolver);
         match ended {
+            Ok(Some(evaluation)) => self.finish(evaluation, guard, output).await,
+            Ok(None) => Ok(()),
             // An update holds every document that it changes.
-            Err(CoordinatorError::QueryLimit { what }) if reader.scope.is_updating => {
+            Err(CoordinatorError::QueryLimit { what }) if is_updating => {
                 Err(CoordinatorError::QueryLimit { what: format!("{what}; {USE_BATCHES}") })
             }
-            ended => ended,
+            Err(error) => Err(error),
         }
     }
 
@@ -156,12 +163,13 @@ impl QueryRun<'_> {
         invocation.any(|invocation| self.compiled.planned.may_respond() || !invocation.request.session_id.is_empty())
     }
 
+    /// `None` if the shards have delivered the whole result.
     async fn produce(
         &self,
         resolver: &Arc<ClusterResolver>,
         guard: &mut Option<TransactionGuard>,
         output: &mut ResultSender,
-    ) -> Result<(), CoordinatorError> {
+    ) -> Result<Option<Evaluation>, CoordinatorError> {
         let reader = resolver.reader();
         loop {
             let evaluated = self.evaluate(resolver, output).await;
@@ -188,12 +196,12 @@ impl QueryRun<'_> {
                         Err(error) if output.summary.items == 0 && is_worth_evaluating_here(&error, &target) => {
                             resolver.shards.may_deliver.store(false, Ordering::Relaxed);
                         }
-                        ended => return ended,
+                        ended => return ended.map(|()| None),
                     }
                 }
                 None => {
                     output.summary.warnings = std::mem::take(&mut reader.warnings.lock());
-                    return self.finish(evaluated?, guard.take(), output).await;
+                    return evaluated.map(Some);
                 }
             }
         }

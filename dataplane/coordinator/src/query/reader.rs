@@ -19,6 +19,7 @@ use crate::query::namespaces::defaults::{DefaultNamespaces, ReadContainers};
 use crate::query::statistics::QueryStatistics;
 use crate::transactions::active::ActiveTransaction;
 use crate::transactions::buffer::Reads;
+use crate::transactions::write_index::{WriteIndex, written_names};
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::{CoordinatorError, byte_offset};
 use phoenixmldb_protocol::kept_trees::{KeptTree, KeptTrees};
@@ -27,7 +28,6 @@ use phoenixmldb_protocol::trees::{is_of_container, tree, unreadable};
 use phoenixmldb_protocol::uris::{is_absolute, path_of, require_internal};
 use phoenixmldb_runtime::threads::Runtime;
 use phoenixmldb_shard::Change;
-use phoenixmldb_shard::txn::NameRange;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN;
 use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, namespace_of};
@@ -66,6 +66,7 @@ pub(crate) struct ReadScope {
     pub(crate) transaction: Option<Arc<ActiveTransaction>>,
     /// The writes of the transaction.
     pub(crate) writes: Arc<Writes>,
+    pub(crate) write_index: Option<Arc<WriteIndex>>,
     pub(crate) is_updating: bool,
 }
 
@@ -84,13 +85,11 @@ impl ReadScope {
             allow_partial: false,
             transaction: None,
             writes: Arc::default(),
+            write_index: None,
             is_updating: false,
         }
     }
 }
-
-/// The roots of the documents that a transaction has put into a container or folder, in name order.
-pub(crate) type WrittenDocuments = Arc<[(DocumentName, Node)]>;
 
 pub(crate) struct ClusterReader {
     pub(crate) coordinator: Coordinator,
@@ -102,7 +101,8 @@ pub(crate) struct ClusterReader {
     pub(super) module_folders: ModuleFolders,
     /// Set if the query reads only known parts of the documents in its collections.
     pub(crate) projector: Option<Mutex<TreeProjector>>,
-    pub(crate) written: Mutex<HashMap<NameRange, WrittenDocuments>>,
+    /// The roots of the documents of the transaction that the query has read from collections.
+    pub(crate) written: Mutex<HashMap<DocumentKey, Node>>,
     /// The documents that the shards have sent with the tuples of the last page.
     pub(crate) attached: Mutex<HashMap<DocumentKey, (ShardId, SelectedDocument)>>,
     pub(crate) container_bytes: Mutex<HashMap<String, Option<u64>>>,
@@ -238,7 +238,7 @@ impl ClusterReader {
 
     /// Whether the transaction has written to a folder, or anywhere in the container if `folder` is empty.
     pub(crate) fn is_written(&self, container: &MapContainer, folder: &str) -> bool {
-        self.scope.writes.keys().any(|key| key.is_in(container.id, folder))
+        written_names(&self.scope.writes, container.id, folder).next().is_some()
     }
 
     /// Fetches one document, and asks only its shard. `None` also if the query is restricted to another key.

@@ -6,6 +6,7 @@ use crate::query::reader::ReadScope;
 use crate::query::reader::{ClusterReader, Fetched};
 use crate::query::results::ErrorMapper;
 use crate::query::spread_read::SpreadRead;
+use crate::transactions::write_index::written_names;
 use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
 use phoenixmldb_protocol::items::Style;
 use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStream, Output, TransportError};
@@ -142,8 +143,8 @@ impl ClusterReader {
 
     /// A target whose shards leave out what the transaction has written. `None` if they cannot.
     async fn beside_writes(&self, target: Target) -> Fetched<Option<Target>> {
-        let written = self.scope.writes.keys().filter(|key| key.is_in(target.container.id, &target.folder));
-        let hidden = BTreeSet::from_iter(written.take(HIDDEN_DOCUMENTS_MAX + 1).map(|key| key.name.clone()));
+        let written = written_names(&self.scope.writes, target.container.id, &target.folder);
+        let hidden = Vec::from_iter(written.take(HIDDEN_DOCUMENTS_MAX + 1));
         let plan =
             target.request.fragment.as_ref().map(|fragment| self.coordinator.fragment_plan(&fragment.text(Some(1))));
         // A text index counts the words of all stored documents.
@@ -156,8 +157,9 @@ impl ClusterReader {
             return Ok(None);
         }
         // They are decoded now, on the thread of the engine.
-        self.written_documents(&target.container, &target.folder).await?;
-        Ok(Some(Target { hidden: hidden.into_iter().collect(), ..target }))
+        self.written_documents(&target).await?;
+        let hidden = hidden.into_iter().cloned().collect();
+        Ok(Some(Target { hidden, ..target }))
     }
 
     pub(crate) fn spread_read(&self, target: &Target) -> Option<SpreadRead> {
@@ -229,8 +231,8 @@ impl ClusterReader {
         if let Some(shard) =
             target.shards.first().filter(|_| !target.hidden.is_empty() && request.output != Output::Estimate)
         {
-            let written = Box::pin(self.written_documents(&target.container, &target.folder)).await?;
-            let trees = written.iter().map(|(name, root)| (name.clone(), root.tree.clone())).collect();
+            let written = Box::pin(self.written_documents(target)).await?;
+            let trees = written.into_iter().map(|(name, root)| (name, root.tree)).collect();
             let limit = self.scope.deadline.saturating_duration_since(Instant::now());
             // The work counts as that of a shard, whose own summary follows and names the access path.
             started.insert(0, (*shard, Ok(self.coordinator.transport().fragment_over(trees, &request, limit))));

@@ -6,18 +6,17 @@ use crate::limits::FAN_OUT_MAX;
 use crate::query::reader::{ClusterReader, Fetched};
 use crate::query::requests::Target;
 use crate::query::results::cut_off;
+use crate::transactions::write_index::written_names;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{DocumentContent, FragmentStream, Output, SelectedDocument};
 use phoenixmldb_protocol::trees;
 use phoenixmldb_runtime::threads;
 use phoenixmldb_shard::Change;
-use phoenixmldb_shard::txn::NameRange;
 use phoenixmldb_types::{DocumentName, MapContainer, ShardId};
 use phoenixmldb_xdm::Node;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
-use std::sync::Arc;
 use tokio::time::Instant;
 
 struct ShardCursor {
@@ -34,7 +33,7 @@ pub(crate) struct Selection<'r> {
     cursors: Vec<ShardCursor>,
     /// The first document of each cursor that has one.
     next: BinaryHeap<Reverse<(DocumentName, usize)>>,
-    written: Arc<[(DocumentName, Node)]>,
+    written: Vec<(DocumentName, Node)>,
     written_sent: usize,
     rows: u64,
     /// The documents that the shards which have finished have read.
@@ -50,7 +49,7 @@ impl Drop for Selection<'_> {
 impl<'r> Selection<'r> {
     /// Waits for the first answer of every shard.
     pub(crate) async fn start(reader: &'r ClusterReader, mut target: Target) -> Fetched<Self> {
-        let written = reader.written_documents(&target.container, &target.folder).await?;
+        let written = reader.written_documents(&target).await?;
         loop {
             let output = Output::Documents { for_update: reader.scope.is_updating };
             let begun = Instant::now();
@@ -183,29 +182,44 @@ impl ClusterReader {
         Ok(Some(self.register(container, key, &tree)))
     }
 
-    /// The documents that the transaction has put into a container or folder, in name order.
-    pub(crate) async fn written_documents(
+    /// The documents that the transaction has put and that may contribute to the result of a target, in name order.
+    pub(crate) async fn written_documents(&self, target: &Target) -> Fetched<Vec<(DocumentName, Node)>> {
+        let Target { container, folder, request, keys, .. } = target;
+        let conditions = || {
+            let plan = request.fragment.as_ref().and_then(|it| self.coordinator.fragment_plan(&it.text(Some(1))).ok());
+            plan.map(|plan| plan.conditions(&request.variables, self.scope.current)).unwrap_or_default()
+        };
+        let hashes = keys.as_ref().map(|keys| keys.iter().map(|key| container.partitioner().hash(key)).collect());
+        let index = self.scope.write_index.as_ref();
+        let names: Vec<DocumentName> =
+            match index.and_then(|index| index.candidates(container, folder, conditions, hashes)) {
+                Some(candidates) => candidates.into_iter().cloned().collect(),
+                None => written_names(&self.scope.writes, container.id, folder).cloned().collect(),
+            };
+        self.written_among(container, names).await
+    }
+
+    /// Those of the named documents that the transaction has put, in the same order. Binary documents are left out.
+    pub(crate) async fn written_among(
         &self,
         container: &MapContainer,
-        folder: &str,
-    ) -> Fetched<Arc<[(DocumentName, Node)]>> {
-        let range = NameRange { container: container.id, prefix: folder.to_owned() };
-        if let Some(known) = self.written.lock().get(&range) {
-            return Ok(known.clone());
-        }
-        let puts = self.scope.writes.iter().filter(|(key, write)| {
-            key.is_in(container.id, folder) && matches!(&write.change, Change::Put(put) if put.media_type.is_none())
-        });
-        let names: Vec<DocumentName> = puts.map(|(key, _)| key.name.clone()).collect();
+        names: Vec<DocumentName>,
+    ) -> Fetched<Vec<(DocumentName, Node)>> {
         let roots = futures::stream::iter(names).map(|name| async move {
-            let root = self.written_document(DocumentRef { container, name: &name }).await?;
-            Fetched::Ok(root.map(|root| (name, root)))
+            let key = DocumentKey { container: container.id, name };
+            let change = self.scope.writes.get(&key).map(|write| &write.change);
+            if !matches!(change, Some(Change::Put(put)) if put.media_type.is_none()) {
+                return Ok(None);
+            }
+            let known = self.written.lock().get(&key).cloned();
+            let root = match known {
+                Some(root) => Some(root),
+                None => self.written_document(DocumentRef { container, name: &key.name }).await?,
+            };
+            self.written.lock().extend(root.clone().map(|root| (key.clone(), root)));
+            Fetched::Ok(root.map(|root| (key.name, root)))
         });
         let roots: Vec<_> = roots.buffered(FAN_OUT_MAX).try_collect().await?;
-        let mut roots: Vec<(DocumentName, Node)> = roots.into_iter().flatten().collect();
-        roots.sort_by(|(one, _), (other, _)| one.cmp(other));
-        let roots: Arc<[_]> = roots.into();
-        self.written.lock().insert(range, roots.clone());
-        Ok(roots)
+        Ok(roots.into_iter().flatten().collect())
     }
 }

@@ -15,6 +15,7 @@ use crate::query::statistics::Work;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::Output;
+use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Atomic, Limit, Node, Tree};
 use phoenixmldb_xquery::Sources;
@@ -22,7 +23,7 @@ use phoenixmldb_xquery::fragment::{error_with_code, key_variable};
 use phoenixmldb_xquery::shards::{
     DocumentAddress, DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards,
 };
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// What the engine has left to the query's task.
@@ -184,10 +185,9 @@ impl Shards for ClusterShards {
             roots.extend(root.map_err(|error| reader.query_error(error))?.map(|root| (name, root)));
         }
         if reader.is_written(&container, "") {
-            let folder = reader.folder_of(request.collection.as_deref()).map_err(|error| reader.query_error(error))?;
-            let wanted = HashSet::<&str>::from_iter(tuples.iter().map(|tuple| &*tuple.document));
-            let written = self.wait(reader.written_documents(&container, &folder))?;
-            roots.extend(written.iter().filter(|(name, _)| wanted.contains(name.as_str())).cloned());
+            let names =
+                BTreeSet::from_iter(tuples.iter().filter_map(|tuple| DocumentName::parse(&tuple.document).ok()));
+            roots.extend(self.wait(reader.written_among(&container, names.into_iter().collect()))?);
         }
         Ok(roots.into_values().collect())
     }

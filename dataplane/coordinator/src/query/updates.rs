@@ -25,13 +25,12 @@ use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{MediaType, Metadata, Timestamp, content_type};
 use phoenixmldb_xdm::error::{Result, fail, quoted};
 use phoenixmldb_xdm::json::to_json;
-use phoenixmldb_xdm::json_keys::{DuplicateKey, added_duplicate};
+use phoenixmldb_xdm::json_keys::{DuplicateKey, added_duplicate, added_to_copy};
 use phoenixmldb_xdm::serialize::Parameters;
 use phoenixmldb_xdm::serialize::xml::document_to_xml;
 use phoenixmldb_xdm::update::{PendingUpdates, Stored, Update};
 use phoenixmldb_xdm::{Item, Node, NodeKind, ParseOptions, Sequence, Tree, id_declarations};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 /// A document whose nodes the query has updated.
 struct Edited<'a> {
@@ -213,7 +212,7 @@ impl ChangeSet<'_> {
     fn of_node(&self, address: &Address, stored: &Stored) -> Result<EncodedDocument> {
         let root = &stored.node;
         if root.kind() == NodeKind::Element && root.tree.has_structured(&[root.pre]) {
-            check_keys(None, &root.tree, &stored.uri)?;
+            check_keys(added_to_copy(&stored.original.tree, &root.tree), &stored.uri)?;
             let invalid = || fail("FODC0006", format!("the update would leave {address} as invalid JSON"));
             return Self::of_json(address, &to_json(root).ok_or_else(invalid)?);
         }
@@ -227,7 +226,7 @@ impl ChangeSet<'_> {
         let is_json = self.fetched(self.is_json(address, &stored.node))?;
         // An unchanged stored document is copied as it is.
         if is_json && stored.node.tree.facts().is_none() {
-            check_keys(None, &stored.node.tree, &stored.uri)?;
+            check_keys(added_to_copy(&stored.original.tree, &root.tree), &stored.uri)?;
         }
         let content = encode_node(&stored.node, None, &stored.uri, is_json)?;
         let original = &stored.original;
@@ -302,7 +301,7 @@ impl ClusterReader {
             let Some((address, origin)) = Address::of(before).zip(Origin::of(before)) else { continue };
             let is_json = before.facts().is_some_and(|facts| facts.is_json);
             if is_json {
-                check_keys(Some(before), after, &address.to_string())?;
+                check_keys(added_duplicate(Some(before), after), &address.to_string())?;
             }
             let content = encode_node(&Node::root_of(after), Some(before), &address.to_string(), is_json)?;
             edited.insert(address, Edited { content, before: origin.content.as_ref() });
@@ -356,8 +355,8 @@ impl ClusterReader {
 }
 
 /// Checks that an update adds no duplicate key to a JSON document. Error: FODC0006.
-fn check_keys(before: Option<&Arc<Tree>>, after: &Arc<Tree>, uri: &str) -> Result<()> {
-    let Some(DuplicateKey { path, key }) = added_duplicate(before, after) else { return Ok(()) };
+fn check_keys(added: Option<DuplicateKey>, uri: &str) -> Result<()> {
+    let Some(DuplicateKey { path, key }) = added else { return Ok(()) };
     let message = format!(
         "the update would leave {uri} with the duplicate key {} in {}: replace the existing member, or delete it in \
          the same update",

@@ -4,6 +4,7 @@ use crate::change::{DocumentKey, Write, Writes};
 use crate::limits::TRANSACTION_AUTOMATIC_POSTING_BYTES_MAX;
 use crate::limits::{SELECTIONS_BYTES_MAX, VALIDATED_RANGES_MAX};
 use crate::transactions::calls::Calls;
+use crate::transactions::write_index::WriteIndex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::indexer::inherit_metadata;
 use phoenixmldb_protocol::transport::FragmentRequest;
@@ -58,11 +59,12 @@ impl Reads {
         self.add_ranges([container.partitioner().range()]);
     }
 
-    pub(crate) fn append(&mut self, mut other: Self) {
+    pub(crate) fn append(&mut self, other: Self) {
         self.add_ranges(other.ranges);
-        self.documents.append(&mut other.documents);
-        self.containers.append(&mut other.containers);
-        self.folders.append(&mut other.folders);
+        // Unlike `extend`, `append` would take time for all earlier reads.
+        self.documents.extend(other.documents);
+        self.containers.extend(other.containers);
+        self.folders.extend(other.folders);
         other.selections.into_iter().for_each(|fragment| self.add_selection(fragment));
     }
 
@@ -78,8 +80,9 @@ impl Reads {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Buffer {
-    /// Shared with queries that run on these changes.
+    /// Shared with queries that run on these changes. A write while one of them still has it copies all of them.
     pub(crate) writes: Arc<Writes>,
+    index: Arc<WriteIndex>,
     /// The first document written. Its shard will keep the transaction's record.
     pub(crate) first_written: Option<DocumentKey>,
     pub(crate) reads: Reads,
@@ -105,7 +108,16 @@ impl Buffer {
     /// An empty buffer, which takes its memory from a pool.
     pub(crate) fn new(pool: &Arc<MemoryPool>) -> Self {
         let (writes, first_written, reads, locked, calls) = Default::default();
-        Self { writes, first_written, reads, locked, calls, memory: Arc::new(pool.reservation()), automatic_bytes: 0 }
+        let (index, memory) = (Arc::new(WriteIndex::new(pool)), Arc::new(pool.reservation()));
+        Self { writes, index, first_written, reads, locked, calls, memory, automatic_bytes: 0 }
+    }
+
+    /// The index of the writes so far, for a query.
+    pub(crate) fn write_index(&mut self) -> Arc<WriteIndex> {
+        if self.index.is_behind() {
+            Arc::make_mut(&mut self.index).catch_up(&self.writes);
+        }
+        self.index.clone()
     }
 
     /// The size of all changes.
@@ -158,6 +170,8 @@ impl Buffer {
         self.memory.resize(bytes)?;
         for (key, write) in changes {
             self.first_written.get_or_insert_with(|| key.clone());
+            let before = self.writes.get(&key).map(|known| &known.change);
+            Arc::make_mut(&mut self.index).replace(&key, before, &write.change);
             Arc::make_mut(&mut self.writes).insert(key, write);
         }
         Ok(())

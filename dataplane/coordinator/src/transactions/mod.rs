@@ -23,6 +23,7 @@
 //! | `table` | the open transactions of a node, and how the last ones ended |
 //! | `active` | one transaction: its state and its lock |
 //! | `buffer` | what a transaction has written and read so far |
+//! | `write_index` | finds the writes that a query has to read |
 //! | `containers` | what the names of containers stand for in a transaction |
 //! | `calls` | makes the calls of a transaction idempotent |
 //!
@@ -46,3 +47,4 @@ pub(crate) mod table;
 pub(crate) mod two_phase;
 pub(crate) mod validation;
 pub(crate) mod work;
+pub(crate) mod write_index;

@@ -173,6 +173,27 @@ pub(crate) enum FocusUse {
     Item,
 }
 
+/// How the evaluator treats the value of an [`Op::Memo`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Memo {
+    /// Index of the state that the evaluator keeps.
+    pub(crate) id: usize,
+    pub(crate) reuse: Reuse,
+    /// The expression calls functions or constructs nodes, so only its evaluation shows whether the value can be reused.
+    pub(crate) is_checked: bool,
+}
+
+/// When a remembered value is needed again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reuse {
+    /// In the next pass of a loop.
+    NextPass,
+    /// In any later pass, because `order by` has mixed the tuples of an outer loop.
+    SortedPass,
+    /// Only if a function is called with the same values again. The value is remembered once that has happened.
+    NextCall,
+}
+
 /// `declare context item`.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct ContextItem {
@@ -611,9 +632,8 @@ pub(crate) enum Op {
     Fail(&'static str, String),
     /// `fn:contains`, `fn:starts-with` and `fn:ends-with` by codepoints.
     TextTest(TextTest, Box<Plan>, Box<Plan>),
-    /// A value that is remembered while the given slots and part of the focus stay the same. The first field is the
-    /// index of the state that the evaluator keeps.
-    Memo(usize, Vec<Slot>, FocusUse, Box<Plan>),
+    /// A value that is remembered while the given slots and part of the focus stay the same.
+    Memo(Memo, Vec<Slot>, FocusUse, Box<Plan>),
     /// The function conversion rules, for an argument or the result of an inlined function.
     Convert(Box<Plan>, SequenceType),
     Scan(Box<Scan>),

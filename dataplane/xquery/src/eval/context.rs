@@ -3,9 +3,11 @@
 use super::access::Accesses;
 use super::function;
 use super::joins::JoinState;
-use super::loop_invariants::MemoState;
+use super::keyed_predicates::KeyIndexes;
+use super::loop_invariants::{Effects, MemoState, SortedMemos};
 use super::maps_and_arrays::array_member;
 use super::path_summary::{LastPlace, RouteState};
+use super::search_indexes::SearchIndexes;
 use super::text_sets::TextSets;
 use crate::compile::plan::Program;
 use crate::context::{DynamicContext, StaticContext};
@@ -72,11 +74,16 @@ pub struct Evaluator {
     /// The context node that a route was last followed from.
     pub(super) last_place: Option<LastPlace>,
     pub(crate) joins: Vec<JoinState>,
-    pub(crate) memos: Vec<Option<MemoState>>,
+    pub(crate) memos: Vec<MemoState>,
     pub(crate) xslt: Option<Box<xslt::run::State>>,
     /// Modules that are loaded at run time have no operators, so this belongs to the query itself.
     pub(super) accesses: Accesses,
     pub(super) text_sets: TextSets,
+    pub(crate) search_indexes: SearchIndexes,
+    pub(super) key_indexes: KeyIndexes,
+    /// One entry for each `order by` that is passing on its tuples.
+    pub(super) sorted_memos: Vec<Option<SortedMemos>>,
+    pub(super) effects: Effects,
     /// The number of `try` clauses that are being evaluated.
     pub(super) open_tries: usize,
     /// Steps that the budget has not been charged for yet.
@@ -104,7 +111,7 @@ pub(crate) struct Instance {
     pub(crate) initial: Option<Focus>,
     pub(crate) routes: Vec<RouteState>,
     pub(crate) joins: Vec<JoinState>,
-    pub(crate) memos: Vec<Option<MemoState>>,
+    pub(crate) memos: Vec<MemoState>,
     pub(crate) xslt: Option<Box<xslt::run::State>>,
 }
 
@@ -114,7 +121,7 @@ impl Instance {
         let globals = vec![GlobalState::Unset; program.globals.len()];
         let routes = vec![RouteState::default(); program.optimized.routes];
         let joins = vec![JoinState::default(); program.optimized.joins];
-        let memos = vec![None; program.optimized.memos];
+        let memos = vec![MemoState::default(); program.optimized.memos];
         Self { dynamic, program, globals, initial: None, routes, joins, memos, xslt: None }
     }
 
@@ -148,6 +155,10 @@ impl Evaluator {
             memos,
             accesses: Accesses::default(),
             text_sets: TextSets::default(),
+            search_indexes: SearchIndexes::default(),
+            key_indexes: KeyIndexes::default(),
+            sorted_memos: Vec::new(),
+            effects: Effects::default(),
             open_tries: 0,
             attributes: HashMap::new(),
             uncharged: Cell::new(0),

@@ -424,7 +424,10 @@ impl Evaluator {
         context: &Arc<StaticContext>,
         focus: Option<&Focus>,
     ) -> Result<Sequence> {
-        let first = usize::from(TAKE_NODES.contains(&builtin.entry.local));
+        self.effects.count_call(builtin);
+        // It reads its first argument only until that has an index, and charges for it then.
+        let searched = usize::from(builtin.entry.local == "index-of");
+        let first = usize::from(TAKE_NODES.contains(&builtin.entry.local)).max(searched);
         for (index, arg) in args.iter_mut().enumerate().skip(first) {
             if is_converted(arg, builtin.param(index)) {
                 continue;
@@ -447,7 +450,7 @@ impl Evaluator {
                 self.charge_number(value)?;
             }
         }
-        let steps = args.iter().map(Sequence::len).fold(1, usize::saturating_add);
+        let steps = args.iter().skip(searched).map(Sequence::len).fold(1, usize::saturating_add);
         self.charge(steps.min(CHARGED_PER_CALL_MAX))?;
         let mut call = CallContext { static_context: context, focus, evaluator: self };
         let result = (builtin.entry.run)(&mut call, args)?;
@@ -519,7 +522,7 @@ impl Evaluator {
         self.charge(1)?;
         for (slot, wanted) in env.slots.iter_mut().zip(&plan.params) {
             if let Some(wanted) = wanted {
-                *slot = self.converted(std::mem::take(slot), wanted)?;
+                *slot = self.converted_argument(std::mem::take(slot), wanted)?;
             }
         }
         for (slot, value) in captured {

@@ -8,7 +8,8 @@
 //!                                          ├─ for the planner's operators: scan.rs  pushdown.rs  access.rs  key_table.rs
 //!                                          ├─ sorting and grouping: order_by.rs  tuple_store.rs  document_table.rs
 //!                                          └─ for what compile/rewrite made faster: path_summary.rs  shortcuts.rs
-//!                                             joins.rs  join_index.rs  loop_invariants.rs
+//!                                             joins.rs  join_index.rs  loop_invariants.rs  search_indexes.rs
+//!                                             keyed_predicates.rs
 //! ```
 //!
 //! Every expression gives a whole sequence. Loops run over slices and rows; no iterator is boxed. The tuples of a FLWOR
@@ -28,6 +29,7 @@ mod join_index;
 mod joins;
 mod key_table;
 mod keyed_aggregates;
+mod keyed_predicates;
 mod loop_invariants;
 mod maps_and_arrays;
 mod merge_sort;
@@ -40,6 +42,7 @@ mod positions;
 mod pushdown;
 mod runner;
 mod scan;
+mod search_indexes;
 mod shortcuts;
 mod single_step;
 pub(crate) mod sorting;
@@ -62,6 +65,7 @@ pub(crate) use modules::ModuleRequest;
 pub(crate) use path::sorted as sorted_nodes;
 pub(crate) use runner::Binding;
 pub use runner::Runner;
+pub(crate) use search_indexes::RowsByText;
 pub(crate) use single_step::step_accepts;
 pub(crate) use stream::{produce, serialize};
 
@@ -227,7 +231,7 @@ impl Evaluator {
             | Op::TextTest(..)
             | Op::Castable(..) => self.truth_of(op, env)?.into(),
             Op::Count(operand) => Sequence::from(Atomic::count(self.count(operand, env)?)),
-            Op::Memo(id, slots, focus, plan) => return self.memo(*id, slots, *focus, plan, env),
+            Op::Memo(memo, slots, focus, plan) => return self.memo(*memo, slots, *focus, plan, env),
             Op::ValueCompare(op, left, right, collation) => self.value_compare(*op, left, right, collation, env)?,
             Op::NodeCompare(op, left, right) => self.node_compare(*op, left, right, env)?,
             Op::Range(left, right) => self.range(left, right, env)?,
@@ -316,7 +320,10 @@ impl Evaluator {
             Op::CallDynamic(function, args) => self.call_dynamic(function, args, env)?,
             Op::FunctionRef(reference) => self.function_item(reference, env),
             Op::Closure(plan, captures) => function::closure(plan, captures, self.home, env),
-            Op::Update(update, context) => self.update(update, context, env)?,
+            Op::Update(update, context) => {
+                self.effects.others += 1;
+                self.update(update, context, env)?
+            }
             Op::Map(entries) => self.map(entries, env)?,
             Op::SquareArray(members) => {
                 let members = members.iter().map(|member| self.eval(member, env)).collect::<Result<Vec<_>>>()?;
@@ -333,10 +340,13 @@ impl Evaluator {
                 Sequence::from(Item::Function(array.into()))
             }
             Op::Lookup(base, key) => self.lookup(base, key, env)?,
-            Op::Construct(construct, context) => self.construct(construct, context, env)?,
+            Op::Construct(construct, context) => {
+                self.effects.constructions += 1;
+                self.construct(construct, context, env)?
+            }
             Op::Convert(operand, wanted) => {
                 let value = self.eval(operand, env)?;
-                self.converted(value, wanted)?
+                self.converted_argument(value, wanted)?
             }
             Op::Scan(scan) => self.scan(scan, env)?,
             Op::Prefetch(prefetch) => self.prefetch(prefetch, env)?,
@@ -346,7 +356,10 @@ impl Evaluator {
                 let chosen = self.choose(choice, env)?;
                 return self.eval(chosen, env);
             }
-            Op::Xslt(operation, operands) => return self.xslt_operation(operation, operands, env),
+            Op::Xslt(operation, operands) => {
+                self.effects.others += u64::from(!operation.is_pure());
+                return self.xslt_operation(operation, operands, env);
+            }
             Op::Fail(code, message) => return Err(fail(code, message.clone())),
         })
     }

@@ -70,7 +70,7 @@ impl Evaluator {
             && let Some(Some(instance)) = self.parked.pop()
         {
             let routes: u64 = instance.routes.iter().map(|route| route.retained_bytes()).sum();
-            let memos: u64 = instance.memos.iter().flatten().map(|memo| memo.retained_bytes).sum();
+            let memos: u64 = instance.memos.iter().map(|memo| memo.retained_bytes()).sum();
             self.dynamic.budget.release(instance.initial_bytes() + routes + memos);
         }
     }

@@ -195,6 +195,10 @@ impl Evaluator {
                 return Ok(values.iter().any(|value| texts.has_value(value)));
             }
         }
+        if let Some(holds) = self.compare_by_index(op, short, long, collation) {
+            self.charge(short.len())?;
+            return Ok(holds);
+        }
         for side in [left, right] {
             if matches!(side, Sequence::Range(..)) {
                 self.hold(size::places(side.len()))?;

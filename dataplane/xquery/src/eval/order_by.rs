@@ -84,19 +84,21 @@ impl Evaluator {
         order.truncate(passed_max);
         let places = |tuple: usize| tuple * bound.len()..(tuple + 1) * bound.len();
         let mut counts = vec![0; after.len()];
-        for (done, tuple) in order.iter().enumerate() {
-            let held = self.dynamic.budget.held_bytes();
-            let kept = self.kept_bytes;
-            store.advance(order[done..].iter().map(|tuple| &values[places(*tuple)]))?;
-            for (slot, value) in bound.iter().zip(&mut values[places(*tuple)]) {
-                env.slots[*slot] = store.restore(std::mem::take(value));
+        self.with_sorted_memos(!store.has_released(), |this| {
+            for (done, tuple) in order.iter().enumerate() {
+                let held = this.dynamic.budget.held_bytes();
+                let kept = this.kept_bytes;
+                store.advance(order[done..].iter().map(|tuple| &values[places(*tuple)]))?;
+                for (slot, value) in bound.iter().zip(&mut values[places(*tuple)]) {
+                    env.slots[*slot] = store.restore(std::mem::take(value));
+                }
+                if !this.clauses(after, &mut counts, env, sink)? {
+                    return Ok(false);
+                }
+                this.end_tuple(held, kept);
             }
-            if !self.clauses(after, &mut counts, env, sink)? {
-                return Ok(false);
-            }
-            self.end_tuple(held, kept);
-        }
-        Ok(true)
+            Ok(true)
+        })
     }
 
     /// Evaluates a sort key. Untyped values become strings. Error: XPTY0004 for several values.

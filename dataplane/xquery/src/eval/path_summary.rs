@@ -340,6 +340,8 @@ impl Evaluator {
     /// The rows that a path of routes reaches. Only if it begins at a single node of a tree with a summary, and every
     /// step but the last leads to a single node by its position.
     pub(super) fn view<'e>(&mut self, plan: &Plan, env: &'e Env) -> Option<View<'e>> {
+        // Looking at the rows in place is no slower than checking a remembered value.
+        let plan = if let Op::Memo(.., path) = &plan.op { &**path } else { plan };
         let Op::Path(base, steps) = &plan.op else { return None };
         let focus = || env.focus.as_ref().and_then(|focus| focus.item.as_node());
         let (tree, mut pre) = match base.as_ref().map(|base| &base.op) {
@@ -542,10 +544,11 @@ impl Evaluator {
                         rest = behind;
                         found
                     }
-                    None => rows.to_vec(),
+                    None => self.candidate_rows(tree, rows, &predicates[0], env)?,
                 }
             }
-            _ => rows.to_vec(),
+            [first, ..] => self.candidate_rows(tree, rows, first, env)?,
+            [] => rows.to_vec(),
         };
         for predicate in rest {
             kept = match predicate {

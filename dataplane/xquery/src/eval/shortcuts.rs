@@ -7,9 +7,10 @@
 use super::Evaluator;
 use super::context::Env;
 use super::convert::convert;
-use super::path_summary::Single;
+use super::path_summary::{Single, View};
 use crate::compile::plan::{Calling, Clause, Op, Plan, Route, SharedCollation, Step, TextTest, mirrored};
 use crate::context::FN_NAMESPACE;
+use crate::limits::HASHED_ITEMS_MIN;
 use crate::stack::deeper;
 use phoenixmldb_xdm::atomic::compare::{self, Comparison};
 use phoenixmldb_xdm::atomic::parse_double;
@@ -81,7 +82,7 @@ impl Evaluator {
         collation: &SharedCollation,
         env: &mut Env,
     ) -> Result<Option<bool>> {
-        if let Some(view) = self.view(left, env) {
+        if let Some(view) = self.compared_view(op, left, env) {
             if view.range.is_empty() {
                 return Ok(Some(false));
             }
@@ -98,6 +99,13 @@ impl Evaluator {
                 self.charge(range.len())?;
                 return Ok(Some(rows[range].iter().any(|pre| texts.has_node(&tree, *pre))));
             }
+            if values.len() >= HASHED_ITEMS_MIN
+                && let Some(holds) =
+                    self.compare_by_index(op, &Sequence::nodes(&tree, &rows[range.clone()]), &values, collation)
+            {
+                self.charge(range.len())?;
+                return Ok(Some(holds));
+            }
             let values = values.atomize()?;
             self.charge(range.len().saturating_mul(values.len()))?;
             return any(op, &tree, &rows[range], &values, &how).map(Some);
@@ -105,6 +113,12 @@ impl Evaluator {
         // Evaluating a constant cannot fail, so the order of the sides does not matter.
         let Op::Const(Sequence::One(Item::Atomic(value))) = &left.op else { return Ok(None) };
         self.compare_value(op, value, right, collation, env)
+    }
+
+    /// The view of an operand, unless it is a long remembered sequence, in which equal values are found by an index.
+    fn compared_view<'e>(&mut self, op: compare::Op, plan: &Plan, env: &'e Env) -> Option<View<'e>> {
+        let is_indexed = op == compare::Op::Eq && matches!(plan.op, Op::Memo(..));
+        self.view(plan, env).filter(|view| !is_indexed || view.range.len() < HASHED_ITEMS_MIN)
     }
 
     /// Evaluates a general comparison of one value with a route; `None` if the right side is no route.
@@ -128,7 +142,7 @@ impl Evaluator {
         collation: &SharedCollation,
         env: &Env,
     ) -> Result<Option<bool>> {
-        let Some(view) = self.view(right, env) else { return Ok(None) };
+        let Some(view) = self.compared_view(op, right, env) else { return Ok(None) };
         self.charge(view.range.len())?;
         let how = self.comparison(collation);
         self.any_row(mirrored(op), view.id, view.tree, view.range, value, &how).map(Some)

@@ -1,12 +1,11 @@
 //! Hashes long sequences of texts that `=` compares with again and again, as in `order[@id = $ids]`.
 
+use super::search_indexes::Recent;
 use crate::compile::plan::SharedCollation;
-use crate::limits::{HASHED_ITEMS_MIN, HASHED_SEQUENCES_MAX};
 use hashbrown::HashSet;
 use phoenixmldb_xdm::atomic::compare;
 use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::{Atomic, Sequence, Str, Tree};
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Values that are compared as texts, except that a JSON number is compared as a number with another one, and with an untyped
@@ -51,17 +50,9 @@ impl TextSet {
     }
 }
 
-enum Texts {
-    /// Seen once. Hashing pays off only if the sequence comes again.
-    NotHashed,
-    Hashed(Arc<TextSet>),
-    /// The sequence has a value that is not compared as text.
-    Mixed,
-}
-
 /// The sequences that were compared with most recently.
 #[derive(Default)]
-pub(super) struct TextSets(VecDeque<(Sequence, Texts)>);
+pub(super) struct TextSets(Recent<Sequence, TextSet>);
 
 impl TextSets {
     /// The texts of a sequence, if a comparison with them can be answered by a lookup.
@@ -71,23 +62,9 @@ impl TextSets {
         values: &Sequence,
         collation: &SharedCollation,
     ) -> Option<Arc<TextSet>> {
-        let is_listed = matches!(values, Sequence::Many(_) | Sequence::Nodes(..));
-        if !is_listed || values.len() < HASHED_ITEMS_MIN || op != compare::Op::Eq || collation.is_some() {
+        if op != compare::Op::Eq || collation.is_some() {
             return None;
         }
-        let Some((_, texts)) = self.0.iter_mut().find(|(known, _)| known.is_same(values)) else {
-            self.0.truncate(HASHED_SEQUENCES_MAX - 1);
-            self.0.push_front((values.clone(), Texts::NotHashed));
-            return None;
-        };
-        if matches!(texts, Texts::NotHashed) {
-            let atomized = values.atomize().ok();
-            let hashed = atomized.and_then(|values| TextSet::of(&values));
-            *texts = hashed.map_or(Texts::Mixed, |hashed| Texts::Hashed(Arc::new(hashed)));
-        }
-        match texts {
-            Texts::Hashed(hashed) => Some(hashed.clone()),
-            Texts::NotHashed | Texts::Mixed => None,
-        }
+        self.0.of_sequence(values, || TextSet::of(&values.atomize().ok()?))
     }
 }

@@ -125,6 +125,10 @@ impl TupleStore {
         items.iter().any(|item| matches!(item, StoredItem::Node(_))).then_some(StoredValue::Items(items))
     }
 
+    pub(super) fn has_released(&self) -> bool {
+        self.table.as_ref().is_some_and(DocumentTable::has_released)
+    }
+
     /// Prepares the first of the remaining tuples for [`Self::restore`]. To be called once for each tuple.
     pub(super) fn advance<'v, T>(&mut self, remaining: impl Iterator<Item = T>) -> Result<()>
     where

@@ -16,6 +16,7 @@ use crate::syntax::ast::InsertPosition;
 use crate::web::{is_own_response, marked};
 use phoenixmldb_xdm::copy::copy_node;
 use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::json_keys::{with_keys_of_copy, with_keys_of_source};
 use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::update::{Update, check_attribute_names, check_element_name};
 use phoenixmldb_xdm::{Item, Node, NodeKind, QName, Sequence, Tree};
@@ -228,7 +229,8 @@ impl Evaluator {
         let mut tree = None;
         let base = crate::functions::nodes::base_of(&node, context.base_uri.as_ref());
         sink(copy_node(&node, context.copy_namespaces.0, base).map(|copy| tree = Some(copy)))?;
-        Ok(marked(tree.expect("set unless there was an error"), is_own_response(&node)))
+        let tree = with_keys_of_source(tree.expect("set unless there was an error"), &node.tree);
+        Ok(marked(tree, is_own_response(&node)))
     }
 
     /// Evaluates `modify` and applies its updates to the copies. Errors: XUDY0014, XUDY0037, and the errors of applying
@@ -263,7 +265,9 @@ impl Evaluator {
             copies.iter().filter(|copy| pending.primitives().iter().any(|p| Arc::ptr_eq(copy, &p.target.tree)));
         self.charge(touched.map(|copy| copy.len() as usize).sum())?;
         let applied = pending.apply(context.copy_namespaces.1)?;
-        let modified = copies.iter().map(|copy| marked(applied.tree(copy), is_own_response(&Node::root_of(copy))));
+        let modified = copies
+            .iter()
+            .map(|copy| marked(with_keys_of_copy(applied.tree(copy), copy), is_own_response(&Node::root_of(copy))));
         Ok(modified.map(|tree| Sequence::from(Node::root_of(&tree))).collect())
     }
 

@@ -4,7 +4,8 @@ use super::args::{Args, boolean, node_or_context, strings};
 use super::signature::{Depends, FunctionEntry, fun};
 use super::strings::is_xml_space;
 use super::uri;
-use crate::eval::CallContext;
+use crate::eval::{CallContext, RowsByText};
+use hashbrown::HashMap;
 use phoenixmldb_xdm::axes::{Axis, NodeTest, step};
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::names::{XML_NAMESPACE, is_ncname};
@@ -122,7 +123,27 @@ fn root(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     Ok(node.map(|node| node.root()).into())
 }
 
-fn same_kind_before(node: &Node) -> usize {
+/// For each child of a node, the number of its preceding siblings with the same kind and name.
+fn sibling_counts(parent: &Node) -> HashMap<u32, usize> {
+    let (tree, mut rows) = (&parent.tree, Vec::new());
+    step(tree, parent.pre, Axis::Child, NodeTest::Any, &mut rows);
+    let mut seen: HashMap<_, usize> = HashMap::new();
+    let count = |row: u32| {
+        let count = seen.entry((tree.kind(row) as u8, tree.names().get(tree.name_id(row)))).or_default();
+        *count += 1;
+        (row, *count - 1)
+    };
+    rows.into_iter().map(count).collect()
+}
+
+fn same_kind_before(ctx: &mut CallContext<'_>, parent: &Node, node: &Node) -> usize {
+    // Attributes and namespace nodes have no siblings.
+    if node.kind() == NodeKind::Attribute {
+        return 0;
+    }
+    if let Some(counts) = ctx.evaluator.search_indexes.siblings.of(parent, || sibling_counts(parent)) {
+        return counts.get(&node.pre).copied().unwrap_or(0);
+    }
     let mut rows = Vec::new();
     step(&node.tree, node.pre, Axis::PrecedingSibling, NodeTest::Kind(node.kind()), &mut rows);
     let name = node.name();
@@ -139,7 +160,7 @@ fn path(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let mut parts = Vec::new();
     let mut at = node;
     while let Some(parent) = at.parent() {
-        let position = same_kind_before(&at) + 1;
+        let position = same_kind_before(ctx, &parent, &at) + 1;
         let name = at.name();
         parts.push(match (at.kind(), name) {
             (NodeKind::Element, Some(name)) => format!("Q{{{}}}{}[{position}]", name.uri, name.local),
@@ -251,9 +272,22 @@ fn by_id(ctx: &CallContext<'_>, args: Vec<Sequence>, _of_attribute: bool) -> Res
 
 fn idref(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
-    let tree = id_document(ctx, &args)?.tree;
+    let root = id_document(ctx, &args)?;
+    let tree = &root.tree;
     let wanted: BTreeSet<Str> = args.get(0).atomize()?.iter().map(Atomic::to_str).collect();
-    let refers = |row: &u32| tree.string_value(*row).split(is_xml_space).any(|id| is_ncname(id) && wanted.contains(id));
-    let rows: Vec<u32> = tree.idrefs().iter().copied().filter(refers).collect();
-    Ok(Sequence::nodes(&tree, &rows))
+    let ids = |row: u32| tree.string_value(row).split(is_xml_space).filter(|id| is_ncname(id));
+    let by_id = || {
+        let mut index = RowsByText::new();
+        for row in tree.idrefs() {
+            ids(*row).for_each(|id| index.entry(Str::from(id)).or_default().push(*row));
+        }
+        index
+    };
+    let mut rows: Vec<u32> = match ctx.evaluator.search_indexes.references.of(&root, by_id) {
+        Some(index) => wanted.iter().filter_map(|id| index.get(id)).flatten().copied().collect(),
+        None => tree.idrefs().iter().copied().filter(|row| ids(*row).any(|id| wanted.contains(id))).collect(),
+    };
+    rows.sort_unstable();
+    rows.dedup();
+    Ok(Sequence::nodes(tree, &rows))
 }

@@ -1,6 +1,6 @@
 //! Sequences — F&O 3.1 §14.1 to §14.3.
 
-use super::args::{Args, boolean, integer};
+use super::args::{Args, boolean};
 use super::collation::comparison;
 use super::deep_equal;
 use super::numeric::round_half_up;
@@ -117,10 +117,19 @@ fn index_of(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> 
     let args = Args::new(args);
     let how = comparison(ctx, args.text(2)?)?;
     let Some(search) = args.atomic(1)? else { return Ok(Sequence::Empty) };
+    let position_if_equal = |(at, value): (usize, &Atomic)| {
+        let is_equal = compare::value_compare(compare::Op::Eq, value, &search, &how).unwrap_or(false);
+        is_equal.then(|| Item::Atomic(Atomic::count(at + 1)))
+    };
+    let index = how.collation.is_none().then(|| ctx.evaluator.value_index(args.get(0))).flatten();
+    if let Some(candidates) = index.as_ref().and_then(|index| index.candidates(&search)) {
+        let found: Sequence = candidates.filter_map(position_if_equal).collect();
+        ctx.charge(found.len())?;
+        return Ok(found);
+    }
     let values = args.get(0).atomize()?;
-    let equal = |value: &Atomic| compare::value_compare(compare::Op::Eq, value, &search, &how).unwrap_or(false);
-    let found = values.iter().enumerate().filter(|(_, value)| equal(value));
-    Ok(found.flat_map(|(at, _)| integer(at as i128 + 1).first()).collect())
+    ctx.charge(values.len())?;
+    Ok(values.iter().enumerate().filter_map(position_if_equal).collect())
 }
 
 fn deep_equal(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {

@@ -10,7 +10,9 @@ use phoenixmldb_xdm::xinclude::{Resources, UNAVAILABLE, expand};
 use phoenixmldb_xdm::{Node, NodeKind, Sequence};
 
 pub(super) const TABLE: &[FunctionEntry] =
-    &[function(DATABASE_NAMESPACE, "xinclude", &["node()?"], "document-node()?", xinclude).depends(Depends::Documents)];
+    &[function(DATABASE_NAMESPACE, "xinclude", &["node()?"], "document-node()?", xinclude)
+        .depends(Depends::Documents)
+        .depends(Depends::Call)];
 
 struct Documents<'a>(&'a dyn Resolver);
 

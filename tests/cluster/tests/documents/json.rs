@@ -68,6 +68,20 @@ pub(super) async fn json_is_queried_like_xml_and_returned_as_json(servers: &Serv
         assert!(error.to_string().contains("with the duplicate key \"name\""), "{update}: {error}");
     }
 
+    // A copy keeps the duplicate keys with which its source was stored, but gains none.
+    client.put_document("users", "twice", r#"{"a":1,"a":2}"#).await.unwrap();
+    let copy = |member: &str| {
+        format!(
+            "let $once := doc('users/twice') transform with {{ insert node <{member}>x</{member}> into /map }} \
+             return dbxml:put('users/twice', $once transform with {{ }})"
+        )
+    };
+    let error = client.execute(&copy("a")).await.unwrap_err();
+    assert!(error.to_string().contains("with the duplicate key \"a\""), "{error}");
+    client.execute(&copy("b")).await.unwrap();
+    assert_eq!(stored(client, "twice").await, r#"{"a":1,"a":2,"b":"x"}"#);
+    client.delete_document("users", "twice", false).await.unwrap();
+
     // Escapes survive an update, and their characters cannot be stored as XML.
     client.put_document("users", "log", r#"{"msg":"\u001b[31mC:\\tmp"}"#).await.unwrap();
     client.execute("let $m := doc('users/log')/map/msg return replace value of node $m with $m || '!'").await.unwrap();

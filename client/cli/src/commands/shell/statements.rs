@@ -25,14 +25,76 @@ pub(super) enum Statement {
 pub(super) struct Statements {
     pending: String,
     has_ended: bool,
+    progress: Progress,
 }
 
-/// The offset at which the text stops being XQuery; `None` if it is the beginning of a query.
-fn end_of_xquery(text: &str) -> Option<usize> {
-    let Err(error) = parse_module(text, None) else { return Some(text.len()) };
-    let Some((start, _)) = error.span else { return Some(text.len()) };
-    let is_unclosed = error.cause == Some(Cause::Unclosed);
-    Some(start as usize).filter(|start| !is_unclosed && text.get(*start..).is_some_and(|rest| !rest.trim().is_empty()))
+/// What is known about the pending text, so that a long query is not parsed again for each line with a semicolon.
+#[derive(Default)]
+struct Progress {
+    /// The length of the complete declarations at its start.
+    prolog_bytes: usize,
+    /// Set if it was last found to end inside a string, a comment or the like.
+    unclosed: Option<Unclosed>,
+    #[cfg(test)]
+    parsed_bytes: usize,
+}
+
+#[derive(Clone, Copy)]
+struct Unclosed {
+    /// The length of the text that does not close it.
+    open_bytes: usize,
+    /// What closes it if it is a string.
+    quote: Option<char>,
+}
+
+/// What ends comments, CDATA sections, processing instructions and pragmas.
+const CLOSING_MARKS: [&str; 5] = [":)", "-->", "]]>", "?>", "#)"];
+
+impl Progress {
+    /// The offset at which the text stops being XQuery; `None` if it is the beginning of a query. The text must extend
+    /// that of the previous call by whole lines.
+    fn end_of_xquery(&mut self, text: &str) -> Option<usize> {
+        if let Some(Unclosed { open_bytes, quote }) = &mut self.unclosed {
+            let added = &text[std::mem::replace(open_bytes, text.len())..];
+            if !quote.is_some_and(|quote| added.contains(quote))
+                && !CLOSING_MARKS.iter().any(|mark| added.contains(mark))
+            {
+                return None;
+            }
+        }
+        let start = self.prolog_bytes;
+        let end = self.end_after(text, start)?;
+        // Only the whole text shows whether its declarations fit together.
+        if start == 0 { Some(end) } else { self.end_after(text, 0) }
+    }
+
+    /// As [`Self::end_of_xquery`], for the text from `start` on.
+    fn end_after(&mut self, text: &str, start: usize) -> Option<usize> {
+        #[cfg(test)]
+        {
+            self.parsed_bytes += text.len() - start;
+        }
+        self.unclosed = None;
+        let Err(error) = parse_module(&text[start..], None) else { return Some(text.len()) };
+        let Some((offset, _)) = error.span else { return Some(text.len()) };
+        let end = start + offset as usize;
+        let rest = text.get(end..).unwrap_or_default();
+        if error.cause == Some(Cause::Unclosed) {
+            let quote = rest.chars().next().filter(|first| matches!(first, '"' | '\''));
+            self.unclosed = Some(Unclosed { open_bytes: text.len(), quote });
+            return None;
+        }
+        if !rest.trim().is_empty() {
+            return Some(end);
+        }
+        // The semicolon may also be the content of an element, which no query body could follow.
+        if let Some(semicolon) = final_semicolon(text).filter(|semicolon| *semicolon >= start)
+            && parse_module(&format!("{} 1", &text[start..=semicolon]), None).is_ok()
+        {
+            self.prolog_bytes = semicolon + 1;
+        }
+        None
+    }
 }
 
 /// The text after its leading whitespace and comments; `None` if one of them is not closed.
@@ -114,7 +176,13 @@ impl Statements {
     }
 
     pub(super) fn clear(&mut self) {
-        self.pending.clear();
+        self.take(self.pending.len());
+    }
+
+    /// Removes the beginning of the pending text.
+    fn take(&mut self, bytes: usize) -> String {
+        (self.progress.prolog_bytes, self.progress.unclosed) = (0, None);
+        self.pending.drain(..bytes).collect()
     }
 
     pub(super) fn is_pending(&self) -> bool {
@@ -135,12 +203,12 @@ impl Statements {
                 return None;
             }
             if text.starts_with(';') {
-                self.pending.drain(..=start);
+                self.take(start + 1);
             } else if let Some(length) = command_length(text) {
                 // A leading space keeps the command out of the history file.
                 let space = if self.pending.starts_with(' ') { " " } else { "" };
                 let command = format!("{space}{}", text[..length].trim_end());
-                self.pending.drain(..start + length);
+                self.take(start + length);
                 return Some(Statement::Command(command));
             } else {
                 break;
@@ -155,10 +223,10 @@ impl Statements {
         if !(may_end_query(last_line) || meets_command || self.has_ended) {
             return None;
         }
-        let end = end_of_xquery(&self.pending).or(self.has_ended.then_some(self.pending.len()))?;
+        let end = self.progress.end_of_xquery(&self.pending).or(self.has_ended.then_some(self.pending.len()))?;
         if self.pending[end..].starts_with(';') {
-            let text = self.pending[..end].to_owned();
-            self.pending.drain(..=end);
+            let text = self.take(end);
+            self.take(1);
             return Some(Statement::Query(text));
         }
         if meets_command {
@@ -167,8 +235,9 @@ impl Statements {
         }
         // The query is invalid, or the input has ended.
         let end = final_semicolon(&self.pending).or(self.has_ended.then(|| self.pending.trim_end().len()))?;
-        self.pending.truncate(end);
-        Some(Statement::Query(std::mem::take(&mut self.pending)))
+        let text = self.take(end);
+        self.clear();
+        Some(Statement::Query(text))
     }
 }
 
@@ -268,6 +337,27 @@ mod tests {
             statements.push(line).unwrap();
             statements.end();
             assert_eq!(std::iter::from_fn(|| statements.pop()).collect::<Vec<_>>(), expected);
+        }
+    }
+
+    #[test]
+    fn a_long_query_is_parsed_a_constant_number_of_times() {
+        for (before, line, after) in [
+            ("declare namespace p = 'urn:p';", "declare variable $p:vN := <p:a>N;</p:a>; (: N :)", "1"),
+            ("", "declare function local:fN() {\n'a;\n' };", "1"),
+            ("\"", "let n = 'N';", "\""),
+            ("<a><![CDATA[", "let n = 'N';", "]]></a>"),
+            ("1 (:", "N;", ":)"),
+        ] {
+            let lines = Vec::from_iter((0..200).map(|n| line.replace('N', &n.to_string())));
+            let text = format!("{before}{}\n{after}", lines.join("\n"));
+            let (mut statements, mut found) = (Statements::default(), Vec::new());
+            for line in format!("{text};\n2;").lines() {
+                statements.push(line).unwrap();
+                found.extend(std::iter::from_fn(|| statements.pop()));
+            }
+            assert_eq!(found, [query(&text), query("2")]);
+            assert!(statements.progress.parsed_bytes <= 4 * text.len(), "{line}: {}", statements.progress.parsed_bytes);
         }
     }
 

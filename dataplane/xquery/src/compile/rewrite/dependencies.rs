@@ -2,7 +2,7 @@
 
 use super::visit::{Scope, children};
 use crate::compile::operators::Test;
-use crate::compile::plan::{Clause, FocusUse, Op, Plan, Slot, Update, Window};
+use crate::compile::plan::{Clause, FocusUse, FunctionRef, Op, Plan, Slot, Update, Window};
 use crate::functions::signature::Depends;
 use std::collections::BTreeSet;
 
@@ -72,7 +72,24 @@ pub(super) fn implicit_reads(op: &Op, read: &mut dyn FnMut(Slot)) {
     }
 }
 
+/// Analyses an operation without its operands. Also returns the slots that it sets.
+pub(super) fn own_dependencies(plan: &Plan) -> (Dependencies, BTreeSet<Slot>) {
+    let mut found = Dependencies { free: BTreeSet::new(), focus: FocusUse::No, pure: true, fixed: false };
+    let mut bound = BTreeSet::new();
+    collect_own(plan, true, &mut found, &mut bound);
+    (found, bound)
+}
+
 fn collect(plan: &Plan, own_focus: bool, found: &mut Dependencies, bound: &mut BTreeSet<Slot>) {
+    collect_own(plan, own_focus, found, bound);
+    let (red, segment) = (crate::limits::STACK_RED_ZONE_BYTES, crate::limits::STACK_SEGMENT_BYTES);
+    children(&plan.op, &mut |child, scope| {
+        let own = own_focus && scope != Scope::Focus;
+        stacker::maybe_grow(red, segment, || collect(child, own, found, bound));
+    });
+}
+
+fn collect_own(plan: &Plan, own_focus: bool, found: &mut Dependencies, bound: &mut BTreeSet<Slot>) {
     let mut focus = |used: FocusUse| {
         if own_focus {
             found.focus = found.focus.max(used);
@@ -85,8 +102,10 @@ fn collect(plan: &Plan, own_focus: bool, found: &mut Dependencies, bound: &mut B
         Op::ContextItem | Op::Position | Op::Last => focus(FocusUse::Item),
         Op::Root => focus(FocusUse::Root),
         Op::Path(None, _) => focus(FocusUse::Item),
-        Op::FunctionRef(_) => {
-            focus(FocusUse::Item);
+        Op::FunctionRef(reference) => {
+            if matches!(reference, FunctionRef::Builtin(builtin, arity, _) if builtin.reads_focus(*arity)) {
+                focus(FocusUse::Item);
+            }
             found.pure = false;
         }
         Op::Closure(_, captures) => {
@@ -151,11 +170,6 @@ fn collect(plan: &Plan, own_focus: bool, found: &mut Dependencies, bound: &mut B
         Op::InstanceOf(..) | Op::TreatAs(..) | Op::Cast(..) | Op::Castable(..) | Op::CastList(..) => {}
         Op::Map(_) | Op::SquareArray(_) | Op::CurlyArray(_) | Op::Lookup(..) | Op::Convert(..) => {}
     }
-    let (red, segment) = (crate::limits::STACK_RED_ZONE_BYTES, crate::limits::STACK_SEGMENT_BYTES);
-    children(&plan.op, &mut |child, scope| {
-        let own = own_focus && scope != Scope::Focus;
-        stacker::maybe_grow(red, segment, || collect(child, own, found, bound));
-    });
 }
 
 /// Collects the slots that clauses set.

@@ -1,94 +1,136 @@
-//! Finds expressions in a loop that do not depend on the loop. They are evaluated once, and their value is remembered.
+//! Finds expressions that change less often than they are evaluated, in loops and in functions, and has their values remembered.
 //!
 //! A remembered value is valid as long as everything that it was made of stays the same: the slots that it reads and,
 //! if it uses the focus, the context item or the root of its tree. A wrong guess about a loop therefore costs a
-//! comparison, but never gives a wrong result. Expressions that make new nodes are not remembered, because every
-//! evaluation has to make its own.
+//! comparison, but never gives a wrong result. Expressions stay in their place, so one that is never reached raises no
+//! error. New nodes are not remembered, because every evaluation has to make its own.
 
 use super::Rewriter;
 use super::dependencies::dependencies;
-use super::visit::{Scope, children_mut};
-use crate::compile::plan::{Clause, FocusUse, Op, Plan, Slot, Step};
-use std::collections::BTreeSet;
+use super::variation::{Cost, Facts, Frame, slot_bit, survey};
+use super::visit::children_mut;
+use crate::compile::plan::{Calling, Memo, Op, Plan, Reuse};
+use crate::limits::MEMO_LEVELS_MAX;
+use crate::stack::deeper;
+use phoenixmldb_xdm::types::ItemType;
 
-/// What changes from one pass of the innermost loop to the next.
-#[derive(Clone)]
-struct Loop {
-    slots: BTreeSet<Slot>,
-    focus: bool,
+/// What makes an expression be evaluated again, given the values that are remembered around it.
+#[derive(Clone, Copy)]
+struct Repetition {
+    /// The depth of the innermost such loop; 0 without any.
+    depth: u32,
+    /// Without a loop, a change of these inputs; see [`super::variation::Inputs::others`].
+    others: u64,
+    /// The number of remembered expressions around it.
+    levels: usize,
+    /// It is part of a remembered expression that may stop before it has evaluated all of this one.
+    may_be_cut_short: bool,
+}
+
+struct Marker<'r> {
+    rewriter: &'r mut Rewriter,
+    frame: Frame,
+    facts: std::vec::IntoIter<Facts>,
 }
 
 impl Rewriter {
-    pub(super) fn remember_loop_invariants(&mut self, plan: &mut Plan) {
-        self.memo(plan, None);
+    pub(super) fn remember_invariants(&mut self, body: &mut Plan, frame: Frame) {
+        let facts = survey(body, frame).into_iter();
+        let others = if matches!(frame, Frame::Function { .. }) { u64::MAX } else { 0 };
+        let around = Repetition { depth: 0, others, levels: 0, may_be_cut_short: false };
+        Marker { rewriter: self, frame, facts }.mark(body, 0, around);
     }
+}
 
-    /// A template is evaluated many times, each time with another focus and other local variables.
-    pub(super) fn remember_template_invariants(&mut self, plan: &mut Plan) {
-        let mut slots = dependencies(plan).free;
-        if let Op::Let(slot, ..) = plan.op {
-            slots.insert(slot);
+impl Marker<'_> {
+    fn mark(&mut self, plan: &mut Plan, parent_depth: u32, mut around: Repetition) {
+        let facts = self.facts.next().expect("the survey has visited the same expressions");
+        if matches!(plan.op, Op::Memo(..)) {
+            return;
         }
-        self.memo(plan, Some(&Loop { slots, focus: true }));
-    }
-
-    fn memo(&mut self, plan: &mut Plan, around: Option<&Loop>) {
-        let (red, segment) = (crate::limits::STACK_RED_ZONE_BYTES, crate::limits::STACK_SEGMENT_BYTES);
-        stacker::maybe_grow(red, segment, || self.memo_here(plan, around));
-    }
-
-    fn memo_here(&mut self, plan: &mut Plan, around: Option<&Loop>) {
-        if let Some(around) = around
-            && is_worthwhile(&plan.op)
-        {
-            let found = dependencies(plan);
-            let stays = found.free.is_disjoint(&around.slots)
-                && (!around.focus || found.focus < FocusUse::Item)
-                && found.pure
-                && !found.fixed;
-            if stays {
-                let id = self.done.memos;
-                self.done.memos += 1;
-                self.note("a loop-invariant expression is cached");
-                let op = std::mem::replace(&mut plan.op, Op::Position);
-                let inner = Plan { op, span: plan.span };
-                plan.op = Op::Memo(id, found.free.into_iter().collect(), found.focus, Box::new(inner));
-                return;
+        if facts.place.depth > parent_depth {
+            (around.depth, around.may_be_cut_short) = (facts.place.depth, false);
+        }
+        let reuse = self.reuse(&plan.op, &facts, around);
+        if reuse.is_some() {
+            around.levels += 1;
+            around.may_be_cut_short = true;
+            // The parts of a value that may turn out to be new each time need their own.
+            if !is_uncertain(&facts) {
+                (around.depth, around.others) = (facts.inputs.depth(), facts.inputs.others);
             }
         }
-        let own = slots_of(&plan.op).map(|slots| Loop { slots, focus: false });
-        let focus = Loop { slots: BTreeSet::new(), focus: true };
-        children_mut(&mut plan.op, &mut |child, scope| match scope {
-            Scope::Once | Scope::Caught => self.memo(child, around),
-            Scope::Repeated => self.memo(child, own.as_ref().or(around)),
-            Scope::Focus => self.memo(child, Some(&focus)),
-        });
-    }
-}
-
-/// The slots that the clauses of a loop set; `None` for expressions that are no loop.
-fn slots_of(op: &Op) -> Option<BTreeSet<Slot>> {
-    if let Op::Scan(scan) = op {
-        return Some(BTreeSet::from([scan.slot]));
-    }
-    let (Op::Flwor(clauses, _) | Op::Quantified(_, clauses, _)) = op else { return None };
-    let mut slots = BTreeSet::new();
-    super::dependencies::bound_by(clauses, &mut slots);
-    Some(slots).filter(|_| !clauses.iter().all(|clause| matches!(clause, Clause::Let { .. } | Clause::Where(_))))
-}
-
-/// Whether evaluating takes longer than checking whether the remembered value is still valid.
-fn is_worthwhile(op: &Op) -> bool {
-    match op {
-        Op::Path(base, steps) => {
-            let plain = |step: &Step| matches!(step, Step::Route(_, predicates) if predicates.is_empty());
-            // A global variable may hold a whole collection.
-            let at_hand = |base: &Plan| matches!(base.op, Op::Root | Op::Local(_) | Op::ContextItem);
-            !steps.iter().all(plain) || base.as_ref().is_some_and(|base| !at_hand(base))
+        around.may_be_cut_short &= !matches!(plan.op, Op::CallUser(..) | Op::CallDynamic(..) | Op::CallBuiltin(..));
+        deeper(|| children_mut(&mut plan.op, &mut |child, _| self.mark(child, facts.place.depth, around)));
+        let Some(reuse) = reuse else { return };
+        let memo = Memo { id: self.rewriter.done.memos, reuse, is_checked: facts.is_impure };
+        self.rewriter.done.memos += 1;
+        if reuse != Reuse::NextCall {
+            self.rewriter.note("a loop-invariant expression is cached");
         }
-        Op::Flwor(..) | Op::Quantified(..) | Op::Filter(..) | Op::SimpleMap(..) | Op::Set(..) | Op::Scan(_) => true,
-        Op::CallBuiltin(_, args, _) => args.iter().any(|arg| is_worthwhile(&arg.op) || matches!(arg.op, Op::Path(..))),
-        Op::Count(operand) => is_worthwhile(&operand.op),
-        _ => false,
+        let found = dependencies(plan);
+        let inner = Plan { op: std::mem::replace(&mut plan.op, Op::Position), span: plan.span };
+        plan.op = Op::Memo(memo, found.free.into_iter().collect(), found.focus, Box::new(inner));
+    }
+
+    /// When the value of an expression is needed again; `None` if it is not to be remembered.
+    fn reuse(&self, op: &Op, facts: &Facts, around: Repetition) -> Option<Reuse> {
+        // The evaluator has to see these operations themselves.
+        let is_structure = matches!(op, Op::Prefetch(_) | Op::Choose(_) | Op::Xslt(..));
+        if facts.cost == Cost::Constant || facts.is_fixed || is_structure || around.levels == MEMO_LEVELS_MAX {
+            return None;
+        }
+        // A scan that is not remembered holds only one batch of documents at a time.
+        let holds_documents = facts.reads_shards && !is_atomic(op);
+        if is_uncertain(facts) {
+            let gives_new_nodes = facts.constructs && !is_atomic(op);
+            let is_candidate = facts.own_cost > Cost::Constant && !matches!(op, Op::Sequence(_));
+            if !is_candidate
+                || gives_new_nodes
+                || holds_documents
+                || around.may_be_cut_short
+                || self.frame == Frame::Template
+            {
+                return None;
+            }
+        }
+        let depth = facts.inputs.depth();
+        if depth < around.depth {
+            let (first, last) = facts.place.sorted;
+            let is_mixed = (first..last).contains(&depth) && !facts.reads_impure;
+            let reuse = if is_mixed { Reuse::SortedPass } else { Reuse::NextPass };
+            return Some(reuse).filter(|_| !holds_documents || depth <= facts.place.outer_depth);
+        }
+        let others = facts.inputs.others;
+        let has_fewer_inputs = depth == 0 && others != around.others && others & !around.others == 0;
+        (has_fewer_inputs && !holds_documents && self.suits_calls(op, facts)).then_some(Reuse::NextCall)
+    }
+
+    /// Whether remembering a value between calls costs little if their arguments always differ.
+    fn suits_calls(&self, op: &Op, facts: &Facts) -> bool {
+        // `last_use.rs` lets these extend an argument in place.
+        let passes_arguments = match op {
+            Op::CallBuiltin(builtin, ..) => builtin.calling == Calling::FirstLast,
+            op => matches!(op, Op::Sequence(_) | Op::CallUser(..) | Op::If(..) | Op::Let(..)),
+        };
+        let reads_parameter = matches!(self.frame, Frame::Function { parameters, .. }
+            if (0..parameters).any(|slot| facts.inputs.others & slot_bit(slot) != 0));
+        !passes_arguments && !facts.is_recursive && (facts.cost == Cost::Heavy || !reads_parameter)
+    }
+}
+
+/// Whether the same inputs may give another value, or the inputs may be new ones each time.
+const fn is_uncertain(facts: &Facts) -> bool {
+    facts.is_impure || facts.reads_impure
+}
+
+/// Whether an operation is known to give only atomic values.
+fn is_atomic(op: &Op) -> bool {
+    match op {
+        Op::CallBuiltin(builtin, ..) => matches!(builtin.result.item, ItemType::Atomic(_)),
+        op => matches!(
+            op,
+            Op::Count(_) | Op::Exists(..) | Op::Quantified(..) | Op::Arithmetic(..) | Op::GeneralCompare(..)
+        ),
     }
 }

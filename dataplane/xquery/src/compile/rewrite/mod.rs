@@ -4,7 +4,7 @@
 //!  constant_folding ─► unused_groups ─► inline_variables ─► joins ─► path_summary ─► loop_invariants ─► last_use
 //! ```
 //!
-//! `visit.rs` walks plans, `dependencies.rs` says what a plan depends on.
+//! `visit.rs` walks plans, `dependencies.rs` says what a plan depends on, and `variation.rs` with which loops it changes.
 //!
 //! A rewrite may remove an error where XQuery 3.1 §2.3.4 allows that, and never adds one. A special form of evaluation
 //! keeps the plan as it was written, and falls back to it when it cannot answer. `explain` prints every rewrite that
@@ -18,6 +18,7 @@ mod last_use;
 mod loop_invariants;
 mod path_summary;
 mod unused_groups;
+mod variation;
 mod visit;
 
 pub(crate) use dependencies::{dependencies, reads};
@@ -27,6 +28,7 @@ pub(crate) use visit::{Scope, access_children_mut, children, children_mut, claus
 
 use super::plan::{FunctionPlan, Op, Optimized, Plan, Program};
 use std::sync::Arc;
+use variation::Frame;
 
 /// The rewrites of one program.
 struct Rewriter {
@@ -38,17 +40,17 @@ struct Rewriter {
 /// Rewrites all expressions of a program.
 pub(crate) fn optimize(program: &mut Program) {
     let mut rewriter = Rewriter { done: Optimized::default(), keeps_bindings: program.context.is_basex };
-    rewriter.frame(&mut program.body);
+    rewriter.frame(&mut program.body, Frame::Query);
     for global in &mut program.globals {
         if let Some((value, _)) = &mut global.value {
-            rewriter.frame(value);
+            rewriter.frame(value, Frame::Query);
         }
     }
     if let Some((value, _)) = program.context_item.as_mut().and_then(|item| item.value.as_mut()) {
-        rewriter.frame(value);
+        rewriter.frame(value, Frame::Query);
     }
-    for function in &mut program.functions {
-        rewriter.function(function);
+    for (index, function) in program.functions.iter_mut().enumerate() {
+        rewriter.function(function, Some(index));
     }
     program.optimized = rewriter.done;
 }
@@ -60,7 +62,7 @@ pub(crate) fn optimize_expression(plan: &mut Plan, done: &mut Optimized) {
     rewriter.fold_constants(plan);
     rewriter.inline_variables(plan);
     rewriter.route_searches(plan);
-    rewriter.remember_template_invariants(plan);
+    rewriter.remember_invariants(plan, Frame::Template);
     *done = Optimized { rewrites: Vec::new(), ..rewriter.done };
 }
 
@@ -70,7 +72,7 @@ impl Rewriter {
     }
 
     /// Rewrites the plan of one frame. Slots have the same meaning throughout.
-    fn frame(&mut self, plan: &mut Plan) {
+    fn frame(&mut self, plan: &mut Plan, frame: Frame) {
         self.closures(plan);
         self.fold_constants(plan);
         prune_groups(plan);
@@ -80,12 +82,14 @@ impl Rewriter {
         }
         self.joins(plan);
         self.use_path_summary(plan);
-        self.remember_loop_invariants(plan);
+        self.remember_invariants(plan, frame);
     }
 
-    fn function(&mut self, function: &mut Arc<FunctionPlan>) {
+    /// `index` is that of a declared function.
+    fn function(&mut self, function: &mut Arc<FunctionPlan>, index: Option<usize>) {
+        let frame = Frame::Function { parameters: function.params.len(), index };
         if let Some(body) = &mut Arc::make_mut(function).body {
-            self.frame(body);
+            self.frame(body, frame);
             last_use::mark(body);
         }
     }
@@ -93,7 +97,7 @@ impl Rewriter {
     /// Rewrites inline functions, which have frames of their own.
     fn closures(&mut self, plan: &mut Plan) {
         if let Op::Closure(function, _) = &mut plan.op {
-            self.function(function);
+            self.function(function, None);
         }
         visit::children_mut(&mut plan.op, &mut |child, _| self.closures(child));
     }

@@ -18,7 +18,7 @@ pub(super) use values::document_text;
 use super::args::Args;
 use super::signature::{Depends, FunctionEntry, function};
 use crate::context::DATABASE_NAMESPACE;
-use crate::eval::CallContext;
+use crate::eval::{CallContext, RowsByText};
 use crate::merge_patch::{Change, Changes, ObjectPatch, PatchError};
 use content::{Place, content};
 use phoenixmldb_xdm::error::{Error, Result, fail};
@@ -26,7 +26,7 @@ use phoenixmldb_xdm::json::ITEM;
 use phoenixmldb_xdm::json::key_of;
 use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::update::Update;
-use phoenixmldb_xdm::{Item, Node, NodeKind, Sequence};
+use phoenixmldb_xdm::{Item, Node, NodeKind, Sequence, Str};
 use targets::{Kind, element_of, kind_of, name_of, require, single, wrong_target};
 use values::json_text;
 
@@ -162,7 +162,7 @@ fn rejected(error: &PatchError) -> Box<Error> {
 /// Recurses once for each level of a patch, whose depth is limited.
 fn change_members(ctx: &mut CallContext<'_>, object: &Node, mut changes: Changes<'_>) -> Result<()> {
     let tree = &object.tree;
-    for row in tree.child_elements(object.pre) {
+    for row in affected_members(ctx, object, &changes) {
         ctx.charge(1)?;
         let Some(change) = changes.take(&key_of(name_of(tree, row))) else { continue };
         let member = object.at(row);
@@ -183,6 +183,20 @@ fn change_members(ctx: &mut CallContext<'_>, object: &Node, mut changes: Changes
         }
     }
     Ok(())
+}
+
+/// Rows that include those of all members with a change, in document order.
+fn affected_members(ctx: &mut CallContext<'_>, object: &Node, changes: &Changes<'_>) -> Vec<u32> {
+    let members = || object.tree.child_elements(object.pre);
+    let by_key = || {
+        let mut index = RowsByText::new();
+        members().for_each(|row| index.entry(Str::from(&*key_of(name_of(&object.tree, row)))).or_default().push(row));
+        index
+    };
+    let Some(index) = ctx.evaluator.search_indexes.members.of(object, by_key) else { return members().collect() };
+    let mut rows: Vec<u32> = changes.names().filter_map(|key| index.get(key)).flatten().copied().collect();
+    rows.sort_unstable();
+    rows
 }
 
 fn new_object(patch: ObjectPatch<'_>) -> Result<String> {
