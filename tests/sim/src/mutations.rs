@@ -58,7 +58,8 @@ fn cluster(bug: Bug) -> ClusterConfig {
             | Bug::MissingWithoutMap
             | Bug::VersionsByName
     );
-    if is_in_control_plane { whole } else { ClusterConfig::default() }
+    // Only the control plane ends the build of a value directory.
+    if is_in_control_plane || bug == Bug::UniqueMoveTakesEntry { whole } else { ClusterConfig::default() }
 }
 
 impl Hunt {

@@ -259,6 +259,7 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
     running.push(tokio::spawn(clients.clone().patchers()));
     if clients.world.config.controllers {
         running.push(tokio::spawn(clients.clone().users()));
+        running.push(tokio::spawn(clients.clone().twins()));
     }
     let faults = nemesis::disturb(&clients.world, &clients.history, faults).await;
     let calm = tokio::spawn(clients.clone().record_calm());

@@ -243,6 +243,22 @@ fn correct_and_rebuild(container: &str, index: &str) -> String {
     format!("correct the documents, and run: phoenixmldb-cluster index rebuild {}", shell::operands([container, index]))
 }
 
+/// `None` unless the build of the index has failed or was canceled.
+pub(super) fn build_error(container: &str, index: &IndexInfo) -> Option<CliError> {
+    match index.state.as_str() {
+        "cancelled" => {
+            let next = format!("phoenixmldb-cluster index rebuild {container}");
+            Some(CliError::new(Exit::Failed, "the index build was canceled").next(next))
+        }
+        "failed" => {
+            let remains = if index.enforced { "still rejects new duplicates" } else { "remains as a local one" };
+            let next = format!("the index {remains}; {}", correct_and_rebuild(container, &index.name));
+            Some(CliError::new(Exit::Failed, index.failure.clone()).next(next))
+        }
+        _ => None,
+    }
+}
+
 /// Waits for indexes unless `no_wait` is set, and tells how they are.
 async fn finish(
     out: &Out,
@@ -293,16 +309,12 @@ async fn wait(
         let known = client.list_all_indexes(container, false).await?;
         // A node whose map is older lists what there was before.
         match known.into_iter().find(|known| known.name == open.name && known.version >= open.version) {
-            Some(known) if known.state == "cancelled" && !is_resumed => {
-                let next = format!("phoenixmldb-cluster index rebuild {container}");
-                return Err(CliError::new(Exit::Failed, "the index build was canceled").next(next));
+            Some(known) => {
+                if let Some(error) = build_error(container, &known).filter(|_| known.state == "failed" || !is_resumed) {
+                    return Err(error);
+                }
+                open.clone_from(&known);
             }
-            Some(known) if known.state == "failed" => {
-                let remains = if known.enforced { "still rejects new duplicates" } else { "remains as a local one" };
-                let next = format!("the index {remains}; {}", correct_and_rebuild(container, &known.name));
-                return Err(CliError::new(Exit::Failed, known.failure).next(next));
-            }
-            Some(known) => open.clone_from(&known),
             None => {}
         }
         if open.state == "complete" {

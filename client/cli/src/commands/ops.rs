@@ -13,6 +13,7 @@ use phoenixmldb_client::admin_v1::{ClusterSnapshot, OperationView, RebalanceRequ
 use phoenixmldb_client::states::{OperationKind, OperationStatus};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_status::operations::{age, detail, line, progress, step};
+use phoenixmldb_types::declared_index::BUILD_CANCELED;
 use phoenixmldb_types::shell;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -79,6 +80,9 @@ impl Command for Ops {
                     check_erases(&snapshot(&client).await?)?;
                 }
                 let end = follow(&out, &client, &id, global.timeout).await?;
+                if let Some(container) = id.strip_prefix("index-") {
+                    check_indexes(&client, container, &end).await?;
+                }
                 let result = end.text(&id)?;
                 if let Some(node) = id.strip_prefix("rebuild-")
                     && snapshot(&client).await?.nodes.iter().any(|known| known.name == node)
@@ -173,6 +177,9 @@ fn end(cluster: &ClusterSnapshot, id: &str) -> Option<End> {
         return None;
     }
     if let Some(known) = cluster.operations.iter().find(|known| known.id == id) {
+        if known.kind() == OperationKind::Index && known.waits_for.starts_with(BUILD_CANCELED) {
+            return Some(End::Undone(known.waits_for.clone()));
+        }
         let text = format!("{} holds no leadership and can be stopped", known.node);
         return (known.state() == OperationStatus::Ready).then_some(End::Done(text));
     }
@@ -183,13 +190,28 @@ fn end(cluster: &ClusterSnapshot, id: &str) -> Option<End> {
         }
         Some(("remove", node)) => End::Done(format!("{node} is not a member")),
         Some(("rebuild", node)) => End::Done(format!("no replicas of {node} are being rebuilt")),
-        Some(("index", container)) => End::Done(format!("no index of {container} is being built")),
+        // A build that has failed leaves the list like one that has succeeded.
+        Some(("index", container)) => {
+            match cluster.problems.iter().find(|one| one.kind == "index" && one.subject == container) {
+                Some(failed) => End::Undone(failed.text.clone()),
+                None => End::Done(format!("no index of {container} is being built")),
+            }
+        }
         Some(("backup", _)) => End::Done(format!("{id} is not running; its command reports whether it has succeeded")),
         Some(("maintenance", node)) => {
             End::Undone(format!("{node} is in service: its maintenance has ended or never started"))
         }
         Some(_) | None => End::Done(format!("{id} is not running")),
     })
+}
+
+/// Explains why the build of a container's indexes has not succeeded. A caller who may not list them gets what `status` says.
+async fn check_indexes(client: &Client, container: &str, end: &End) -> Result<(), CliError> {
+    if matches!(end, End::Done(_)) {
+        return Ok(());
+    }
+    let indexes = client.list_indexes(container).await.unwrap_or_default();
+    indexes.iter().find_map(|index| super::index::build_error(container, index)).map_or(Ok(()), Err)
 }
 
 /// A cluster that does not erase lists no such operation, which must not pass for a confirmation.
@@ -344,7 +366,7 @@ async fn cancel(out: &Out, client: &Client, id: &str, limit: Duration) -> Result
 #[cfg(test)]
 mod tests {
     use super::*;
-    use phoenixmldb_client::admin_v1::{NodeView, OperationStep};
+    use phoenixmldb_client::admin_v1::{NodeView, OperationStep, Problem};
 
     fn cluster(operations: &[(&str, &str)]) -> ClusterSnapshot {
         let node = NodeView { name: "node2".into(), raft_id: "02".into(), ..NodeView::default() };
@@ -374,6 +396,16 @@ mod tests {
         assert_eq!(end(&runs, "rebalance"), done("rebalance is not running"));
         let blind = ClusterSnapshot { quorum: false, operations: Vec::new(), ..runs };
         assert_eq!(end(&blind, "remove-node4"), None, "it shows what the node knows without a leader");
+    }
+
+    #[test]
+    fn a_failed_or_canceled_index_build_is_no_success() {
+        let mut seen = cluster(&[("index-a", "waiting")]);
+        assert_eq!(end(&seen, "index-a"), None);
+        seen.operations[0].waits_for = BUILD_CANCELED.into();
+        seen.problems.push(Problem { kind: "index".into(), subject: "b".into(), ..Problem::default() });
+        let is_success = |id| matches!(end(&seen, id).unwrap(), End::Done(_));
+        assert_eq!(["index-a", "index-b", "index-c"].map(is_success), [false, false, true]);
     }
 
     #[test]

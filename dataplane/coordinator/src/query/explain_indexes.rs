@@ -119,7 +119,7 @@ fn without_index(container: &MapContainer, definition: &str) -> String {
 
 fn why_unfinished(container: &MapContainer, index: &DeclaredIndex) -> String {
     let name = index.definition.name();
-    if container.index_changes.is_cancelled {
+    if container.is_build_canceled(index) {
         let rebuild = format!("phoenixmldb-cluster index rebuild {}", container.name);
         format!("cannot use index {name}, whose build was canceled; {rebuild}")
     } else if index.since <= container.index_changes.built {

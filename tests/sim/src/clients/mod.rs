@@ -15,6 +15,7 @@
 //! | `feed` | mirrors containers from their change feeds, and reads their history |
 //! | `expiring` | writes documents that expire |
 //! | `users` | competes for the values of a unique index, while indexes are built and dropped |
+//! | `twins` | moves two documents with the same value, over which no unique index may be built |
 //! | [`transactions`] | the steps of a transaction, for all of them |
 //! | `final_checks` | the checks of transactions and locks when no faults are left |
 //!
@@ -33,6 +34,7 @@ mod patchers;
 pub mod renewed;
 pub mod totals;
 pub mod transactions;
+mod twins;
 mod updaters;
 mod users;
 

@@ -1,5 +1,5 @@
-//! Clients that compete for the values of a unique index and share those of a global one, while both indexes are created, rebuilt
-//! and dropped. The seed decides whether the container has a shard key, and whether it is compact. A co-located container has
+//! Clients that compete for the values of a unique index and share those of a global one, while both indexes are created, canceled,
+//! rebuilt and dropped. The seed decides whether the container has a shard key, and whether it is compact. A co-located container has
 //! badges, which move between the users' keys.
 //!
 //! In every snapshot, lookups and joins agree with the documents, a complete unique index has no duplicate, and no rejected write is visible.
@@ -9,7 +9,9 @@ use super::transactions::ClientTransaction;
 use crate::api::put_request;
 use phoenixmldb_proto::v1;
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_types::{Code, ContainerName, DirectoryState, IndexChange, IndexDefinition, ValueDirectory};
+use phoenixmldb_store::{Cf, keyspace};
+use phoenixmldb_types::value_directory::entry_prefix;
+use phoenixmldb_types::{Code, ContainerName, DirectoryState, GroupId, IndexChange, IndexDefinition, ValueDirectory};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -86,11 +88,14 @@ impl Clients {
                 let definition = IndexDefinition::parse(text).expect("a checked definition");
                 let name = definition.name().to_owned();
                 let directory =
-                    self.user_directories().into_iter().find(|one| one.is_listed() && one.definition == definition);
+                    self.user_directories().into_iter().find(|one| one.is_primary() && one.definition == definition);
                 let change = match directory.map(|directory| directory.state) {
                     None => IndexChange::Create { definition, if_not_exists: true, words_version: 0 },
                     Some(_) if dice.chance(60) => IndexChange::Drop { name, if_exists: true },
-                    Some(state) if matches!(state, DirectoryState::Failed(_)) || dice.chance(60) => {
+                    Some(DirectoryState::Building) if dice.chance(150) => IndexChange::Cancel,
+                    Some(state)
+                        if matches!(state, DirectoryState::Failed(_) | DirectoryState::Canceled) || dice.chance(60) =>
+                    {
                         IndexChange::Rebuild { name: Some(name), words_version: 0, converts: None }
                     }
                     Some(_) => continue,
@@ -184,6 +189,27 @@ impl Clients {
         Some(())
     }
 
+    /// No shard has an entry of a directory that was dropped or replaced.
+    fn check_removed_directories(&self) -> Result<(), String> {
+        let map = self.world.map();
+        let Some(container) = map.containers.iter().find(|known| known.name.as_str() == CONTAINER) else {
+            return Ok(());
+        };
+        let kept = Vec::from_iter(container.index_changes.directories.iter().map(|known| entry_prefix(known.number)));
+        for shard in &map.shards.shards {
+            let Some(leader) = self.world.leading(GroupId::shard(shard.id)) else { continue };
+            let view = leader.replicas.kv().snapshot();
+            for pair in view.scan(Cf::Write, keyspace::container_range(shard.id, container.id.value_directories())) {
+                let (_, name, _) =
+                    pair.and_then(|(key, _)| keyspace::parse_version(&key)).map_err(|error| error.to_string())?;
+                if !kept.iter().any(|prefix| name.as_str().starts_with(prefix)) {
+                    return Err(format!("shard {} still has the entry {name} of a removed directory", shard.id));
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Waits until all directories are at rest, and checks them as `phoenixmldb-cluster check` does.
     async fn check_user_directories(&self) -> Result<(), String> {
         self.world.late_requests_arrived().await;
@@ -199,7 +225,7 @@ impl Clients {
                     return Err(format!("{:?} disagree with {directories:?}", page.names));
                 }
                 if page.next.is_empty() {
-                    return Ok(());
+                    return self.check_removed_directories();
                 }
                 token = page.next;
             } else if Instant::now() > deadline {

@@ -97,9 +97,8 @@ pub fn run(bug: Bug) -> Vec<String> {
         Bug::SelectionIgnoresLocks => play(PLAIN_SEED, selections::only_a_matching_lock_conflicts),
         Bug::ValidateFirstKey => play(PLAIN_SEED, selections::every_shard_key_of_a_query_is_validated),
         Bug::LookupFirstEntry => play_with_controllers(value_directories::a_lookup_finds_a_value_on_every_shard),
-        Bug::UniqueIgnoresOwnCommit | Bug::UniqueMoveTakesEntry => {
-            play_with_controllers(value_directories::a_commit_cannot_claim_a_value_twice)
-        }
+        Bug::UniqueMoveTakesEntry => play_with_controllers(value_directories::a_new_shard_key_hides_no_duplicate),
+        Bug::UniqueIgnoresOwnCommit => play_with_controllers(value_directories::a_commit_cannot_claim_a_value_twice),
         Bug::DirectoryWithoutFence => {
             play_with_controllers(value_directories::a_node_with_an_old_map_cannot_store_a_duplicate)
         }

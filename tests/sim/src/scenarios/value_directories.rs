@@ -2,7 +2,7 @@
 
 use super::steps::{LIMIT, coordinator, eventually, put, shard_of, text};
 use crate::api::Api;
-use crate::world::{CONTAINER, World};
+use crate::world::{CONTAINER, KEYED_CONTAINER, World};
 use phoenixmldb_coordinator::{BeginRequest, Isolation};
 use phoenixmldb_types::{Code, ContainerName, DirectoryState, IndexChange, IndexDefinition};
 use std::future::ready;
@@ -17,6 +17,17 @@ const USER: &str = "<u mail='m'/>";
 /// Waits until node 1 knows that no directory of a container has work left, and returns their states.
 pub async fn change_index(world: &World, container: &str, change: IndexChange) -> Vec<DirectoryState> {
     coordinator(world, 1).change_indexes(container, &change, None, LIMIT).await.unwrap();
+    states_at_rest(world, container).await
+}
+
+/// Builds pause while no disk has room for them.
+pub fn pause_builds(world: &World, is_paused: bool) {
+    for running in (0..world.nodes.len()).filter_map(|at| world.running(at)) {
+        running.groups.set_spare_disk_bytes(if is_paused { 0 } else { u64::MAX });
+    }
+}
+
+pub async fn states_at_rest(world: &World, container: &str) -> Vec<DirectoryState> {
     let name = &ContainerName::parse(container).unwrap();
     let at_rest = || {
         let map = coordinator(world, 1).router().map().ok()?;
@@ -67,6 +78,25 @@ pub(super) async fn a_commit_cannot_claim_a_value_twice(world: Arc<World>) {
     }
     assert_eq!(here.commit(txn, LIMIT).await.unwrap_err().code(), Code::UniqueViolation);
     assert_eq!(text(&here, CONTAINER, "a").await.unwrap(), None);
+}
+
+pub(super) async fn a_new_shard_key_hides_no_duplicate(world: Arc<World>) {
+    let here = coordinator(&world, 1);
+    let store = async |name, key: u32| {
+        let content = format!("<d key='{key}' mail='m'/>");
+        here.put_document(put(KEYED_CONTAINER, name, &content, true), LIMIT)
+            .await
+            .map(drop)
+            .map_err(|error| error.code())
+    };
+    assert_eq!([store("a", 1).await, store("b", 2).await], [Ok(()); 2]);
+    pause_builds(&world, true);
+    let create = IndexChange::create(IndexDefinition::parse("@mail unique").unwrap(), false);
+    here.change_indexes(KEYED_CONTAINER, &create, None, LIMIT).await.unwrap();
+    assert_eq!([store("a", 3).await, store("b", 4).await], [Ok(()), Err(Code::UniqueViolation)]);
+    pause_builds(&world, false);
+    let states = states_at_rest(&world, KEYED_CONTAINER).await;
+    assert!(matches!(&states[..], [DirectoryState::Failed(failure)] if failure.documents == 1), "{states:?}");
 }
 
 pub(super) async fn a_node_with_an_old_map_cannot_store_a_duplicate(world: Arc<World>) {

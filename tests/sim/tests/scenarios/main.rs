@@ -14,6 +14,7 @@ mod costs;
 mod data_loss;
 mod deletions;
 mod descriptions;
+mod directory_builds;
 mod discarded_replicas;
 mod failover;
 mod feed;
