@@ -394,7 +394,7 @@ mod tests {
 
     #[test]
     fn ids_tokens_and_the_words_of_text_nodes_are_cached() {
-        let xml = "<!DOCTYPE r [<!ATTLIST p key ID #IMPLIED>]><r xml:id=' x1 '><head>title</head>\
+        let xml = "<!DOCTYPE r [<!ATTLIST p key ID #IMPLIED>]><r xml:id=' x1 '><head>Title</head>\
                    <body><p key='k1' id='k2' who='#a&#9;#b  #c'>har<corr>b</corr>our sea<!---->side</p></body></r>";
         for (path, expected) in [
             ("/id('x1')", true),
@@ -403,6 +403,8 @@ mod tests {
             ("//p[tokenize(@who) = '#b']", true),
             ("//p[contains-token(@who, 'b')]", false),
             ("//p[tokenize(.) = 'harbour']", true),
+            ("//head[lower-case(.) = 'title']", true),
+            ("//head[lower-case(.) = 'Title']", false),
             ("//body[.//text() contains text 'har']", true),
             ("//body[.//text() contains text 'sides' using stemming]", true),
             ("//body[.//text() contains text 'harbour']", false),

@@ -3,12 +3,13 @@
 use crate::operated::{Cluster, nodes, operate};
 use crate::queries::{query, request};
 use crate::{LIMIT, ask, put};
-use phoenixmldb_coordinator::documents::DeleteRequest;
+use phoenixmldb_coordinator::documents::{DeleteRequest, NewDocument};
 use phoenixmldb_coordinator::{
     BeginRequest, Coordinator, Isolation, QueryRequest, ReadConsistency, ResultPart, Summary,
 };
 use phoenixmldb_proto::admin::SplitShardRequest;
 use phoenixmldb_sim::ClusterConfig;
+use phoenixmldb_sim::scenarios::value_directories::create_index;
 use phoenixmldb_types::{Code, GroupId, IndexChange, IndexDefinition, TxnHandle, exposition};
 use std::time::Duration;
 use tokio::time::sleep;
@@ -90,6 +91,75 @@ async fn lookup_reads(cluster: &Cluster, here: &Coordinator) -> [u64; 3] {
 
 async fn begin(here: &Coordinator, isolation: Isolation) -> TxnHandle {
     here.begin(BeginRequest { isolation, timeout: 10 * LIMIT, read_only: false }, LIMIT).await.unwrap().handle
+}
+
+/// Stores the documents `0` to `count - 1` in one batch, and returns how many of them are rejected.
+async fn load(here: &Coordinator, count: u64, content: impl Fn(u64) -> String) -> usize {
+    let texts = Vec::from_iter((0..count).map(|number| (number.to_string(), content(number))));
+    let documents = Vec::from_iter(texts.iter().map(|(name, text)| NewDocument {
+        name,
+        content: text.as_bytes(),
+        media_type: None,
+        metadata: None,
+    }));
+    here.put_documents("sim", &documents, None, LIMIT).await.unwrap().iter().filter(|result| result.is_err()).count()
+}
+
+#[test]
+fn a_load_that_shifts_unique_values_reads_each_document_once() {
+    operate(nodes(1), async |cluster| {
+        const COUNT: u64 = 100;
+        let here = &cluster.through("node1");
+        create_index(&cluster.world, "sim", "n unique").await;
+        assert_eq!(load(here, COUNT + 1, |number| format!("<n>{number}</n>")).await, 0);
+        let before = storage_reads(cluster)[0][0];
+        // The last document collides, and so keeps the value that the one before it wants.
+        assert_eq!(load(here, COUNT, |number| format!("<n>{}</n>", number + 1)).await, COUNT as usize);
+        let snapshots = storage_reads(cluster)[0][0] - before;
+        assert!(snapshots <= 5 * COUNT, "{snapshots} snapshots");
+
+        // The writes after the collision release their values, and are stored.
+        let value = |number| match number {
+            ..50 => number + 1,
+            50 => COUNT,
+            _ => number + COUNT,
+        };
+        assert_eq!(load(here, COUNT, |number| format!("<n>{}</n>", value(number))).await, 51);
+        assert_eq!(
+            strong(here, "string-join(sort(collection('sim')/n[. = (50, 51, 151)]/number()), ' ')").await.0,
+            "50 151"
+        );
+    });
+}
+
+#[test]
+fn a_lookup_by_a_unique_index_asks_two_shards_for_every_type() {
+    operate(ClusterConfig { shards: SHARDS, copies: 1, ..nodes(1) }, async |cluster| {
+        let here = &cluster.through("node1");
+        for index in ["@n as number", "@d as date", "@t as dateTime", "(@a as number, @b as date)", "lower-case(@e)"] {
+            create_index(&cluster.world, "sim", &format!("{index} unique")).await;
+        }
+        let content = |n| {
+            format!(
+                "<o n='{n}' d='19{n:02}-01-01' t='2026-01-01T00:00:00.0000000{n:02}Z' a='{n}' b='1900-01-01' e='E{n}'/>"
+            )
+        };
+        assert_eq!(load(here, 40, content).await, 0);
+        here.put_document(put("sim", "t", "<o n='99' t='2026-02-01T00:00:00Z'/>", true), LIMIT).await.unwrap();
+        for (filter, expected) in [
+            ("@n = 5", "5"),
+            ("@d = xs:date('1905-01-01')", "5"),
+            ("@t = xs:dateTime('2026-02-01T01:00:00+01:00')", "99"),
+            ("@a = 5 and @b = xs:date('1900-01-01')", "5"),
+            ("lower-case(@e) = 'e5'", "5"),
+            ("@e = 'E5'", "5"),
+            ("@e = 'e5'", ""),
+        ] {
+            let (found, summary) = strong(here, &format!("collection('sim')/o[{filter}]/@n/string()")).await;
+            assert_eq!(found, expected, "{filter}");
+            assert!(summary.shards.len() <= 2 && documents(&summary, None) <= 1, "{filter}: {summary:?}");
+        }
+    });
 }
 
 #[test]
@@ -318,6 +388,8 @@ fn a_serializable_query_conflicts_only_with_documents_that_it_selects() {
     operate(nodes(3), async |cluster| {
         let here = cluster.through("node1");
         for (predicate, other, conflicts) in [
+            ("upper-case(code) = 'Z'", "<b><code>a</code></b>", false),
+            ("upper-case(code) = 'Z'", "<b><code>z</code></b>", true),
             ("lower-case(code) = 'z'", "<b><code>A</code></b>", false),
             ("lower-case(code) = 'z'", "<b><code>Z</code></b>", true),
             ("code = 'z' or room = '2'", "<b><room>1</room></b>", false),

@@ -193,7 +193,7 @@ fn a_change_conflicts_only_if_it_alters_what_was_read() {
             ("collection('c')/o/string(@id)", "3", "<o id='o3' n='9'/>", false),
             ("collection('c')/o/string(@id)", "3", "<o id='x' n='0'/>", true),
             ("collection('c')/o[@id = 'o3']", "3", "<o id='o3' n='9'/>", true),
-            ("collection('c')/o[@id = 'o4'][@n = 0][lower-case(@id) = 'o4']", "3", &large, false),
+            ("collection('c')/o[@id = 'o4'][@n = 0][upper-case(@id) = 'O4']", "3", &large, false),
             ("collection('k')/o[@id = ()]", "3", "<o id='o3' n='9'/>", false),
             ("let $none := doc('c/result')/none return collection('k')/o[@id = $none]", "3", "<p/>", false),
         ] {
