@@ -165,7 +165,7 @@ impl Pool {
                 if answers.is_empty() || (!is_unusable && elsewhere.is_none()) {
                     let is_mute = mute.contains(&node.address) && lost.is_some_and(|status| !never_sent(status));
                     if is_write_in_flight() && result.as_ref().is_err_and(claims_rejection) {
-                        // A connection that is still being opened fails within this time, and proves that nothing was sent.
+                        // A connection that is still being opened usually fails within this time, and proves that nothing was sent.
                         let until = Instant::now() + self.connect_timeout();
                         while is_write_in_flight()
                             && let Ok(Some(late)) = tokio::time::timeout_at(until, answers.next()).await

@@ -35,8 +35,9 @@ const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 /// room for the answer to the next call.
 const CONNECTION_WINDOW_BYTES: u32 = 256 * STREAM_WINDOW_BYTES;
 
-/// Longest time that a check may take: longer than the keepalive needs to notice a dead peer.
-const CHECK_LIMIT: Duration = Duration::from_secs(5);
+/// Longest time that a check may take: longer than the keepalive needs to notice a dead peer, and than a connection takes to open
+/// while the first name server is down.
+const CHECK_LIMIT: Duration = Duration::from_secs(8);
 
 /// What all connections of a client have in common.
 pub(crate) struct Settings {
@@ -116,16 +117,15 @@ impl Connection {
         }
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .ok()?
-            .connect_timeout(settings.connect_timeout)
-            .tcp_nodelay(true)
             .http2_keep_alive_interval(Duration::from_secs(2))
             .keep_alive_timeout(Duration::from_secs(2))
             .keep_alive_while_idle(true)
             .max_frame_size(STREAM_WINDOW_BYTES)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+        let limit = encryption::StepLimit::new(settings.connect_timeout);
         let connect = |multiplexes| {
-            let network = || Transport::Network(encryption::channel(&endpoint, settings.connector.as_ref()));
+            let network = || Transport::Network(encryption::channel(&endpoint, settings.connector.as_ref(), &limit));
             let transport = settings.local.clone().map_or_else(network, Transport::Local);
             Multiplexed::new(ClusterChannel { transport, incarnation: incarnation.clone(), is_seed }, multiplexes)
         };

@@ -1,11 +1,58 @@
-//! Encrypted connections to nodes.
+//! Opens connections to nodes, with or without encryption.
 
 use crate::options::{OptionsError, Tls};
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use phoenixmldb_tls::{Connector, Pair, TlsError, Trust, read_authorities};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::{Service, ServiceExt};
+
+/// Most doublings of the connect timeout: the default then allows four seconds.
+const DOUBLINGS_MAX: u32 = 3;
+
+/// The time for the TCP connection, and again for the handshake. It excludes the name lookup, which the resolver limits.
+pub(crate) struct StepLimit {
+    configured: Duration,
+    /// One for each timeout, so that a distant node is reached by a retry.
+    doublings: AtomicU32,
+}
+
+impl StepLimit {
+    pub(crate) fn new(configured: Duration) -> Arc<Self> {
+        Arc::new(Self { configured, doublings: AtomicU32::new(0) })
+    }
+
+    async fn open(&self, uri: Uri, connector: Option<Connector>) -> Result<Box<dyn Stream>, tower::BoxError> {
+        let doublings = self.doublings.load(Ordering::Relaxed);
+        let limit = self.configured.saturating_mul(1 << doublings);
+        let double = || self.doublings.store(DOUBLINGS_MAX.min(doublings + 1), Ordering::Relaxed);
+        let mut tcp = HttpConnector::new();
+        tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(limit));
+        let host = uri.host().unwrap_or_default().to_owned();
+        let stream = tcp.ready().await?.call(uri).await.inspect_err(|error| {
+            let cause = std::error::Error::source(error).and_then(|cause| cause.downcast_ref::<std::io::Error>());
+            if cause.is_some_and(|cause| cause.kind() == std::io::ErrorKind::TimedOut) {
+                double();
+            }
+        });
+        let stream = stream?.into_inner();
+        let Some(connector) = connector else { return Ok(Box::new(stream)) };
+        let Ok(encrypted) = tokio::time::timeout(limit, connector.connect(&host, stream)).await else {
+            double();
+            return Err(format!("TLS handshake failed: no response within {} ms", limit.as_millis()).into());
+        };
+        Ok(Box::new(encrypted?.0))
+    }
+}
+
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 /// The error for a certificate or a key that cannot be used.
 pub(crate) fn refuse(error: TlsError) -> OptionsError {
@@ -31,24 +78,17 @@ pub(crate) fn connector(tls: &Tls) -> Result<Connector, OptionsError> {
 }
 
 /// A connection that opens when it is first used, and again after it has broken.
-pub(crate) fn channel(endpoint: &Endpoint, connector: Option<&Connector>) -> Channel {
-    let Some(connector) = connector.cloned() else { return endpoint.connect_lazy() };
+pub(crate) fn channel(endpoint: &Endpoint, connector: Option<&Connector>, limit: &Arc<StepLimit>) -> Channel {
     // Proxies compare the scheme of a request with its connection.
     let host = endpoint.uri().authority().map(ToString::to_string).unwrap_or_default();
     let origin = Uri::builder().scheme("https").authority(host).path_and_query("/").build();
     let endpoint = match origin {
-        Ok(origin) => endpoint.clone().origin(origin),
-        Err(_) => endpoint.clone(),
+        Ok(origin) if connector.is_some() => endpoint.clone().origin(origin),
+        Ok(_) | Err(_) => endpoint.clone(),
     };
+    let (connector, limit) = (connector.cloned(), limit.clone());
     endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| {
-        let connector = connector.clone();
-        async move {
-            let mut tcp = HttpConnector::new();
-            tcp.set_nodelay(true);
-            let host = uri.host().unwrap_or_default().to_owned();
-            let stream = tcp.ready().await?.call(uri).await?.into_inner();
-            let (stream, _) = connector.connect(&host, stream).await?;
-            Ok::<_, tower::BoxError>(TokioIo::new(stream))
-        }
+        let (connector, limit) = (connector.clone(), limit.clone());
+        async move { limit.open(uri, connector).await.map(TokioIo::new) }
     }))
 }

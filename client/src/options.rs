@@ -87,7 +87,8 @@ pub struct ClusterClientOptions {
     /// Connect only to [`ClusterClientOptions::nodes`]. Use this with port mappings and tunnels, where the addresses
     /// that nodes advertise are unreachable.
     pub no_discovery: bool,
-    /// Timeout for connecting to one node. The default is 500 ms.
+    /// Timeout for the TCP connection to one node, and again for the TLS handshake. It excludes the name lookup, and doubles up to
+    /// three times for a node that exceeds it. The default is 500 ms.
     pub connect_timeout: Duration,
     /// Timeout for a request, including all retries and, for a query, all result items. The default is 30 s.
     pub request_timeout: Duration,

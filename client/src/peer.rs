@@ -11,11 +11,17 @@ use prost::Message;
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
 
-/// Longest wait for a connection. A node that takes longer counts as unreachable.
-const CONNECT_LIMIT: Duration = Duration::from_millis(500);
+/// Longest wait for a host to accept a connection: a distant one may need a second request.
+const CONNECT_LIMIT: Duration = Duration::from_secs(2);
+
+/// Longest wait for the name lookup before that: a resolver waits five seconds for each name server that is down.
+const LOOKUP_LIMIT: Duration = Duration::from_secs(15);
 
 /// Longest wait for an answer after the connection was made.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
+
+/// The same for the control leader, which may have to look up the name of the joining node.
+const LEADER_LIMIT: Duration = ANSWER_LIMIT.saturating_add(LOOKUP_LIMIT);
 
 /// Largest number of nodes that are asked, one after another, to find the control leader.
 const HOPS_MAX: usize = 6;
@@ -65,8 +71,10 @@ async fn connect(address: &str) -> Result<ControlServiceClient<Channel>, PeerErr
     let unreachable = |reason: String| PeerError::Unreachable { address: address.to_owned(), reason };
     let endpoint =
         Endpoint::from_shared(format!("http://{address}")).map_err(|error| unreachable(error.to_string()))?;
-    let channel = tokio::time::timeout(CONNECT_LIMIT * 2, endpoint.connect_timeout(CONNECT_LIMIT).connect()).await;
-    let channel = channel.map_err(|_| unreachable(format!("no connection within {} ms", CONNECT_LIMIT.as_millis())))?;
+    let endpoint = endpoint.connect_timeout(CONNECT_LIMIT);
+    let channel = tokio::time::timeout(LOOKUP_LIMIT + CONNECT_LIMIT, endpoint.connect()).await;
+    let late = |_| unreachable(format!("name lookup failed: no response within {} s", LOOKUP_LIMIT.as_secs()));
+    let channel = channel.map_err(late)?;
     let channel = channel.map_err(|error| unreachable(deepest(&error)))?;
     Ok(ControlServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX))
 }
@@ -97,12 +105,13 @@ fn refused(address: &str, status: &tonic::Status) -> PeerError {
 
 async fn within<T>(
     address: &str,
+    limit: Duration,
     answer: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
 ) -> Result<T, PeerError> {
-    match tokio::time::timeout(ANSWER_LIMIT, answer).await {
+    match tokio::time::timeout(limit, answer).await {
         Ok(answer) => answer.map(tonic::Response::into_inner).map_err(|status| refused(address, &status)),
         Err(_) => {
-            let reason = format!("no response within {} s", ANSWER_LIMIT.as_secs());
+            let reason = format!("no response within {} s", limit.as_secs());
             Err(PeerError::Unreachable { address: address.to_owned(), reason })
         }
     }
@@ -114,7 +123,7 @@ pub async fn greet(address: &str, cluster_id: Option<&ClusterId>) -> Result<Peer
     // The server only looks at the cluster id, because the caller is no node yet.
     let greeting =
         Greeting { cluster_id: cluster_id.map(ToString::to_string).unwrap_or_default(), ..Greeting::default() };
-    let answer = within(address, client.hello(greeting)).await?;
+    let answer = within(address, ANSWER_LIMIT, client.hello(greeting)).await?;
     Ok(Peer {
         node: answer.sender.map(|sender| sender.name).unwrap_or_default(),
         cluster_id: Some(answer.cluster_id).filter(|id| !id.is_empty()),
@@ -131,7 +140,7 @@ where
     let mut hop = 1;
     loop {
         let client = connect(&address).await?;
-        match within(&address, call(client)).await {
+        match within(&address, LEADER_LIMIT, call(client)).await {
             Err(PeerError::Refused(error)) if error.get("leader_address").is_some() && hop < HOPS_MAX => {
                 error.get("leader_address").unwrap_or_default().clone_into(&mut address);
                 hop += 1;

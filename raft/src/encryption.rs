@@ -95,6 +95,11 @@ pub fn generation() -> watch::Receiver<u64> {
     CURRENT.generation.subscribe()
 }
 
+/// Whether every connection that is opened now is encrypted.
+pub(crate) fn is_required() -> bool {
+    CURRENT.rule.lock().is_required
+}
+
 /// The number of nodes that were last reached without encryption, although this node could.
 #[must_use]
 pub fn plain_peers() -> usize {

@@ -24,6 +24,7 @@
 //! | [`machine`] | the trait of a replicated state, and its adapter to openraft |
 //! | [`log_engine`], [`memory_log`] | the trait that stores logs, and a log in memory |
 //! | [`drill_faults`], [`peer_connection`] | what a recovery drill breaks in this process; connections that it can cut |
+//! | [`dialer`] | opens all connections to other nodes |
 //! | [`peer_channel`] | the channel beneath gRPC clients, which the simulation replaces |
 //! | [`encryption`] | which connections to other nodes are encrypted |
 //! | [`transport`], [`rpc`] | the trait that carries messages between nodes, and its gRPC implementation |
@@ -98,6 +99,7 @@ mod clock_comparison;
 mod cluster_clock;
 mod commit_notices;
 mod confirm_leadership;
+pub mod dialer;
 pub mod disk_calls;
 mod disk_health;
 pub mod drill_faults;

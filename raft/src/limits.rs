@@ -99,13 +99,65 @@ pub const BATCH_BYTES_MAX: usize = 1 << 20;
 /// Frames waiting for one node, in frames: more means the node cannot follow; callers get an error and try again.
 pub const FRAMES_QUEUED_MAX: usize = 8192;
 
-/// Longest wait for a connection to a peer, in milliseconds: within a network an answer takes microseconds, and a dead
-/// host must not delay the next attempt.
-pub const CONNECT_TIMEOUT_MS: u64 = 300;
+/// How long a caller waits for a peer to accept a connection, beyond two round trips, in milliseconds: a dead host must not
+/// delay it. The attempt continues.
+pub const CONNECT_WAIT_MS: u64 = 300;
 
-/// Longest wait for the TLS handshake that follows, in milliseconds. The peer's host is alive by then, but the peer may be
-/// distant or busy, and every abandoned handshake would add to its load.
-pub const HANDSHAKE_TIMEOUT_MS: u64 = 3_000;
+/// How long a caller waits for the TLS handshake that follows, in milliseconds. The peer's host is alive by then, but the peer
+/// may be distant or busy.
+pub const HANDSHAKE_WAIT_MS: u64 = 3_000;
+
+/// Longest TCP connect or TLS handshake of an attempt, in milliseconds: several retransmissions.
+pub const DIAL_STEP_MS_MAX: u64 = 10_000;
+
+/// Longest wait for the first addresses of a name, in milliseconds: a resolver waits five seconds for each of three name servers.
+pub const LOOKUP_MS_MAX: u64 = 15_000;
+
+/// Wait for a new lookup before the last addresses are used, in milliseconds: a sound name server answers sooner.
+pub const LOOKUP_HEAD_START_MS: u64 = 50;
+
+/// Time between two lookups of a member's name, in milliseconds: the usual lifetime of a record in Kubernetes.
+pub const LOOKUP_INTERVAL_MS: u64 = 30_000;
+
+/// The same while lookups fail, in milliseconds: the name of a restarted container returns with another address.
+pub const FAILED_LOOKUP_INTERVAL_MS: u64 = 2_000;
+
+/// Shortest time between two lookups of a name, in milliseconds: the connections that open together share one.
+pub const LOOKUP_INTERVAL_MS_MIN: u64 = 200;
+
+/// Age up to which an address is used for a connection that must do without TLS, in milliseconds: two intervals between lookups.
+pub const PLAIN_ADDRESS_AGE_MS_MAX: u64 = 2 * LOOKUP_INTERVAL_MS;
+
+/// Silence of one address of a name after which the next is tried too, in milliseconds: two more fit into a caller's wait.
+pub const NEXT_ADDRESS_MS: u64 = 100;
+
+/// Duration from which an unfinished step of an attempt is reported as failing, in milliseconds: before its node counts as down.
+pub const SLOW_STEP_MS: u64 = 3_000;
+
+/// Attempts to one peer that continue without a caller, in attempts: one for each kind of connection.
+pub const ABANDONED_ATTEMPTS_MAX: usize = 16;
+
+/// Time for which the connection of such an attempt waits for a caller, in milliseconds: callers retry sooner, and the peer closes
+/// a silent connection after ten seconds.
+pub const SPARE_CONNECTION_MS_MAX: u64 = 3_000;
+
+/// Time after which the dialer forgets an address that has no connection and no caller, in milliseconds.
+pub const DIAL_TARGET_IDLE_MS_MAX: u64 = 600_000;
+
+/// Connect times of which the shortest counts as the round trip to a peer, in samples: load delays some of them.
+pub const ROUND_TRIPS_KEPT_MAX: usize = 4;
+
+/// Connect time from which a sample is ignored, in milliseconds: TCP has then repeated its request.
+pub const ROUND_TRIP_MS_MAX: u64 = 1_000;
+
+/// Longest wait for the last answers on a connection that has been replaced, in milliseconds: Raft has repeated them by then.
+pub const REPLACED_CONNECTION_MS_MAX: u64 = 10_000;
+
+/// Silence after which TCP probes a connection to a peer, in milliseconds: less than firewalls keep an idle one.
+pub const TCP_IDLE_MS: u64 = 10_000;
+
+/// Unanswered probes after which TCP closes it, in probes: one or two may be lost.
+pub const TCP_KEEP_ALIVES_MAX: u32 = 3;
 
 /// Time between two keep-alive messages on an idle connection, in milliseconds: notices a host that has vanished before
 /// TCP does.

@@ -10,6 +10,7 @@
 //! | one link is broken | both of its ends, so that leaders move to nodes that all can reach |
 //! | a node is down, the cluster is partitioned, or all nodes are slow | nobody: no third node does better |
 //! | the path between two sites is bad | every node, which is reported but changes nothing |
+//! | the replicas that a node receives fill its link | nobody, unless the link breaks |
 
 use crate::exclusion::Exclusion;
 use crate::limits::{
@@ -70,6 +71,8 @@ struct Link {
     view: Option<View>,
     /// Rounds since the view arrived.
     view_rounds: u32,
+    /// Rounds until the probes that a transfer has delayed are forgotten by both ends.
+    busy_rounds: u32,
 }
 
 impl Link {
@@ -193,7 +196,15 @@ impl LinkHealth {
         for peer in peers {
             let link = self.links.entry(*peer).or_default();
             link.view_rounds = link.view_rounds.saturating_add(1);
+            link.busy_rounds = link.busy_rounds.saturating_sub(1);
             link.view.take_if(|_| link.view_rounds > VIEW_ROUNDS_MAX);
+        }
+    }
+
+    /// Notes that a replica is being copied to `receiver`, which may be this node. Probes queue behind the copy.
+    pub(crate) fn note_transfer(&mut self, receiver: u64) {
+        for (_, link) in self.links.iter_mut().filter(|(peer, _)| receiver == self.own || receiver == **peer) {
+            link.busy_rounds = PROBES_KEPT_MAX as u32 + VIEW_ROUNDS_MAX;
         }
     }
 
@@ -278,6 +289,8 @@ impl LinkHealth {
     pub(crate) fn end_round(&mut self, now: Duration) {
         let mut blamed: BTreeMap<u64, LinkFault> =
             self.links.keys().filter_map(|peer| Some((*peer, self.fault(*peer)?))).collect();
+        let is_busy = |peer: &u64| self.links.get(peer).is_some_and(|link| link.busy_rounds > 0);
+        blamed.retain(|peer, fault| fault.is_broken() || !is_busy(peer) || self.blamed.contains_key(peer));
         let own_faults = blamed.len();
         // The fault itself can keep the views of the witnesses away.
         let is_undisputed = |peer: &u64| {
@@ -437,6 +450,18 @@ mod tests {
                 self.nodes[to].receive(from as u64, view);
             }
         }
+    }
+
+    #[test]
+    fn a_link_that_a_transfer_fills_is_not_faulty() {
+        let slow = |from, to| if from == 3 || to == 3 { LATE } else { PROMPT };
+        let mut cluster = Cluster::new(4);
+        for _ in 0..2 * PROBES_KEPT_MAX {
+            cluster.nodes[3].note_transfer(3);
+            assert_eq!(cluster.run(1, slow), [0; 0]);
+        }
+        assert_eq!(cluster.run(2 * PROBES_KEPT_MAX, |_, _| PROMPT), [0; 0], "after the transfer");
+        assert_eq!(cluster.run(PROBES_KEPT_MAX, slow), [3], "without a transfer");
     }
 
     #[test]

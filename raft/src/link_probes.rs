@@ -10,7 +10,7 @@ use crate::groups::Groups;
 use crate::incidents::Incident;
 use crate::limits::{
     PROBE_BYTES, PROBE_INTERVAL_MS_MIN, PROBE_INTERVAL_PER_PEER_MS, PROBE_REPEATS_MAX, PROBE_SHIFT_MS_MAX,
-    TRANSFER_TIMEOUT_MS, UNREADY_DISK_STALL_MS,
+    SNAPSHOTS_ARRIVING_MAX, TRANSFER_TIMEOUT_MS, UNREADY_DISK_STALL_MS,
 };
 use crate::link_health::{LinkFault, Outcome, Placement, View};
 use crate::peer::Peer;
@@ -74,6 +74,7 @@ pub async fn watch_links(groups: Weak<Groups>, maps: watch::Receiver<Option<Arc<
         let leads = open.all().iter().any(|group| group.id().as_shard().is_some() && group.leadership().is_some());
         let other_holders = map.as_deref().map(|map| other_holders(map, own)).unwrap_or_default();
         open.links().set_placement(Placement { leads, other_holders });
+        open.receivers_of_replicas().into_iter().for_each(|receiver| open.links().note_transfer(receiver));
         drop(open);
         join_all(peers.iter().map(|peer| probe(&groups, peer, Duration::from_millis(interval_ms)))).await;
         sleep_until(end).await;
@@ -169,6 +170,21 @@ impl Groups {
             links.receive(probe.from, view);
         }
         Ok(encode(&(links.view(), self.disk().is_stalled())))
+    }
+
+    /// The nodes to which a replica of one of this node's shards is being copied, which may include this node.
+    fn receivers_of_replicas(&self) -> BTreeSet<u64> {
+        let own = self.config().own.raft_id;
+        let receives_snapshot = self.incoming_snapshots.available_permits() < SNAPSHOTS_ARRIVING_MAX;
+        let mut receivers = BTreeSet::from_iter(receives_snapshot.then_some(own));
+        for group in self.all().iter().filter(|group| group.id().as_shard().is_some()) {
+            let members = group.server_metrics().borrow_watched().membership_config.clone();
+            let voters: BTreeSet<u64> = members.voter_ids().collect();
+            // A replica that replays the log does not yet know that it is a member.
+            let known = members.nodes().map(|(id, _)| *id).chain([own]);
+            receivers.extend(known.filter(|id| !voters.is_empty() && !voters.contains(id)));
+        }
+        receivers
     }
 
     /// Ends a round, and returns whether this node should give up its leaderships.

@@ -1,82 +1,126 @@
-//! Connections between nodes. `encryption.rs` has which of them are encrypted.
+//! TCP connections between nodes. `dialer.rs` opens them, and `encryption.rs` decides which of them are encrypted.
 //!
 //! While a drill cuts the network, bytes neither come nor go, and nothing says so: as on a real network whose cable is out.
 
+use crate::dialer::{DialError, Dialer, Network, Security, Stamp, Step};
 use crate::drill_faults::{Direction, is_cut, is_link_cut};
 use crate::encryption::{self, Attempt, VerifiedPeer};
-use crate::limits::{CONNECT_TIMEOUT_MS, CUT_POLL_MS, HANDSHAKE_TIMEOUT_MS};
-use hyper_util::client::legacy::connect::HttpConnector;
+use crate::limits::{CUT_POLL_MS, KEEP_ALIVE_MS, TCP_IDLE_MS, TCP_KEEP_ALIVES_MAX};
 use hyper_util::rt::TokioIo;
-use phoenixmldb_tls::ClientStream;
+use phoenixmldb_tls::{ClientStream, TlsError};
 use phoenixmldb_types::boxed;
+use socket2::{SockRef, TcpKeepalive};
 use std::collections::BTreeSet;
 use std::io::{ErrorKind, IoSlice, Result};
+use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::time::{Sleep, sleep, timeout};
+use tokio::time::{Sleep, sleep};
 use tokio_util::either::Either;
-use tonic::transport::{Channel, Endpoint, Error, Uri};
-use tower::{Service, ServiceExt};
+use tonic::transport::{Channel, Endpoint, Uri};
 
-/// Opens a connection to another node. The endpoint must have no connect timeout, which would include the TLS handshake.
+/// The dialer of this process.
+#[must_use]
+pub fn dialer() -> &'static Dialer<Tcp> {
+    static DIALER: LazyLock<Dialer<Tcp>> = LazyLock::new(|| Dialer::new(Tcp));
+    &DIALER
+}
+
+/// Opens a connection to another node. The endpoint must have no connect timeout, because the dialer has its own.
 #[boxed]
-pub async fn connect(endpoint: &Endpoint) -> std::result::Result<Channel, Error> {
-    endpoint.connect_with_connector(tower::service_fn(open)).await
+pub async fn connect(endpoint: &Endpoint) -> std::result::Result<Channel, String> {
+    let channel = endpoint.connect_with_connector(tower::service_fn(|uri| open(uri, Security::ByRule))).await;
+    channel.map_err(|error| {
+        // The error itself says only "transport error".
+        let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |error| (*error).source());
+        causes.last().map(ToString::to_string).unwrap_or_default()
+    })
 }
 
 /// Opens a connection when it is first used, and again after it has broken.
-pub fn connect_lazily(endpoint: &Endpoint) -> Channel {
-    endpoint.connect_with_connector_lazy(tower::service_fn(open))
+pub fn connect_lazily(endpoint: &Endpoint, security: Security) -> Channel {
+    endpoint.connect_with_connector_lazy(tower::service_fn(move |uri| open(uri, security)))
 }
 
-async fn open_plain(uri: Uri) -> std::result::Result<PeerStream, tower::BoxError> {
+type Opened = Either<Box<ClientStream<PeerStream>>, PeerStream>;
+
+async fn open(uri: Uri, security: Security) -> std::result::Result<TokioIo<Opened>, DialError> {
     let address = uri.authority().map(ToString::to_string).unwrap_or_default();
-    let connect = async {
-        while is_cut(Direction::Outgoing) || is_link_cut(&address) {
-            sleep(Duration::from_millis(CUT_POLL_MS)).await;
-        }
-        let mut connector = HttpConnector::new();
-        connector.set_nodelay(true);
-        connector.ready().await?.call(uri).await
-    };
-    let stream = timeout(Duration::from_millis(CONNECT_TIMEOUT_MS), connect).await??.into_inner();
-    Ok(PeerStream { address, ..PeerStream::new(stream, Some(Direction::Outgoing)) })
+    dialer().dial(&address, security).await.map(TokioIo::new)
 }
 
-type Opened = TokioIo<Either<Box<ClientStream<PeerStream>>, PeerStream>>;
+/// The system's resolver, TCP and TLS.
+pub struct Tcp;
 
-async fn open(uri: Uri) -> std::result::Result<Opened, tower::BoxError> {
-    let address = uri.authority().map(ToString::to_string).unwrap_or_default();
-    let stream = open_plain(uri.clone()).await?;
-    let handshake = timeout(Duration::from_millis(HANDSHAKE_TIMEOUT_MS), encryption::encrypt(&address, stream));
-    let opened = match handshake.await?? {
-        Attempt::Encrypted(mut stream, peer) => {
-            stream.get_mut().0.peer = Some(peer);
-            Either::Left(stream)
+#[boxed]
+impl Network for Tcp {
+    type Socket = PeerStream;
+    type Connection = Opened;
+
+    async fn look_up(&self, address: &str) -> Result<Vec<SocketAddr>> {
+        Ok(tokio::net::lookup_host(address).await?.collect())
+    }
+
+    async fn connect(&self, address: &str, to: SocketAddr) -> Result<PeerStream> {
+        if is_cut(Direction::Outgoing) || is_link_cut(address) {
+            return std::future::pending().await;
         }
-        Attempt::Plain(stream) => Either::Right(stream),
-        // The other node has taken the first bytes for a broken request, and has closed the connection.
-        Attempt::Again => Either::Right(open_plain(uri).await?),
-    };
-    Ok(TokioIo::new(opened))
+        let stream = TcpStream::connect(to).await?;
+        stream.set_nodelay(true)?;
+        // Only Raft pings its connections while they are idle.
+        let keep_alive = TcpKeepalive::new()
+            .with_time(Duration::from_millis(TCP_IDLE_MS))
+            .with_interval(Duration::from_millis(KEEP_ALIVE_MS))
+            .with_retries(TCP_KEEP_ALIVES_MAX);
+        SockRef::from(&stream).set_tcp_keepalive(&keep_alive)?;
+        let (address, stamp) = (address.to_owned(), Some(dialer().stamp(address)));
+        Ok(PeerStream { address, stamp, ..PeerStream::new(stream, Some(Direction::Outgoing)) })
+    }
+
+    async fn handshake(
+        &self,
+        address: &str,
+        socket: PeerStream,
+        security: Security,
+    ) -> std::result::Result<Opened, DialError> {
+        let broken = |error| DialError::new(Step::Connect, error);
+        let to = socket.stream.peer_addr().map_err(broken)?;
+        let attempt = match security {
+            Security::ByRule => encryption::encrypt(address, socket).await.map_err(|error| DialError {
+                is_distrusted: matches!(error, TlsError::Distrusted(_)),
+                ..DialError::new(Step::Handshake, error)
+            })?,
+            Security::Plain => Attempt::Plain(socket),
+        };
+        // The caller that gets the connection may run on another runtime than the one that began the attempt.
+        let has_moved = Arc::new(AtomicBool::new(true));
+        Ok(match attempt {
+            Attempt::Encrypted(mut stream, peer) => {
+                let socket = stream.get_mut().0;
+                (socket.peer, socket.has_moved) = (Some(peer), has_moved);
+                Either::Left(stream)
+            }
+            Attempt::Plain(stream) => Either::Right(stream.movable(has_moved)),
+            // The other node has taken the first bytes for a broken request, and has closed the connection.
+            Attempt::Again => Either::Right(self.connect(address, to).await.map_err(broken)?.movable(has_moved)),
+        })
+    }
+
+    fn generation(&self) -> u64 {
+        *encryption::generation().borrow()
+    }
 }
 
 /// Whether the node at this address has no TLS yet. A node that cannot be reached has no connection either.
 async fn is_plain(address: &str) -> bool {
-    let look = async {
-        let uri = Uri::builder().scheme("http").authority(address).path_and_query("/").build().ok()?;
-        let stream = open_plain(uri).await.ok()?;
-        Some(!matches!(encryption::encrypt(address, stream).await, Ok(Attempt::Encrypted(..))))
-    };
-    let found = timeout(Duration::from_millis(HANDSHAKE_TIMEOUT_MS), look).await;
-    found.ok().flatten().unwrap_or(false)
+    matches!(dialer().dial(address, Security::ByRule).await, Ok(Either::Right(_)))
 }
 
 /// Looks whether nodes that were reached without encryption speak TLS by now. Connections to those are opened anew. `members`
@@ -114,6 +158,7 @@ pub struct PeerStream {
     direction: Option<Direction>,
     /// Empty unless this node has opened the connection.
     address: String,
+    stamp: Option<Stamp>,
     /// Until it is looked again whether the network is still cut.
     pause: Option<Pin<Box<Sleep>>>,
     has_moved: Arc<AtomicBool>,
@@ -125,7 +170,15 @@ impl PeerStream {
     /// Without a direction it is never cut.
     #[must_use]
     pub fn new(stream: TcpStream, direction: Option<Direction>) -> Self {
-        Self { stream, direction, address: String::new(), pause: None, has_moved: Arc::default(), peer: None }
+        Self {
+            stream,
+            direction,
+            address: String::new(),
+            stamp: None,
+            pause: None,
+            has_moved: Arc::default(),
+            peer: None,
+        }
     }
 
     /// Once `has_moved` is set, the runtime that next uses the connection takes over its events.
@@ -164,7 +217,13 @@ impl PeerStream {
 
 impl AsyncRead for PeerStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
-        ready!(self.poll_socket(cx))?.poll_read(cx, buffer)
+        let read = ready!(ready!(self.poll_socket(cx))?.poll_read(cx, buffer));
+        if let (Err(error), Some(stamp)) = (&read, &self.stamp)
+            && error.kind() == ErrorKind::TimedOut
+        {
+            stamp.report_loss();
+        }
+        Poll::Ready(read)
     }
 }
 
@@ -194,8 +253,10 @@ impl AsyncWrite for PeerStream {
 mod tests {
     use super::*;
     use crate::drill_faults;
+    use crate::limits::CONNECT_WAIT_MS;
     use phoenixmldb_types::drill::Faults;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::time::timeout;
 
     #[tokio::test]
     async fn a_handshake_may_take_longer_than_a_connection() {
@@ -205,10 +266,10 @@ mod tests {
         let uri = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
         let slow_peer = async {
             let (stream, _) = listener.accept().await.unwrap();
-            sleep(Duration::from_millis(2 * CONNECT_TIMEOUT_MS)).await;
+            sleep(Duration::from_millis(2 * CONNECT_WAIT_MS)).await;
             acceptor.accept(stream).await
         };
-        let (opened, _accepted) = tokio::join!(open(uri), slow_peer);
+        let (opened, _accepted) = tokio::join!(open(uri, Security::ByRule), slow_peer);
         assert!(matches!(opened.unwrap().inner(), Either::Left(_)));
         encryption::set(encryption::Rule::default(), false);
     }

@@ -10,16 +10,17 @@
 //! stream breaks, all requests on it fail, and the next frame opens a new stream.
 
 use crate::addresses::Addresses;
+use crate::dialer::Stamp;
 use crate::encryption;
 use crate::groups::Groups;
 use crate::limits::{
-    BATCH_BYTES_MAX, CONNECT_TIMEOUT_MS, FRAME_BYTES_MAX, FRAMES_QUEUED_MAX, HANDSHAKE_TIMEOUT_MS, KEEP_ALIVE_MS,
-    KEEP_ALIVE_TIMEOUT_MS, SNAPSHOT_IDLE_MS_MAX, SNAPSHOT_INSTALL_MS_MAX,
+    BATCH_BYTES_MAX, FRAME_BYTES_MAX, FRAMES_QUEUED_MAX, HANDSHAKE_WAIT_MS, KEEP_ALIVE_MS, KEEP_ALIVE_TIMEOUT_MS,
+    REPLACED_CONNECTION_MS_MAX, SNAPSHOT_IDLE_MS_MAX, SNAPSHOT_INSTALL_MS_MAX,
 };
 use crate::machine::blocking;
 use crate::meter::PeerTraffic;
 use crate::peer::Peer;
-use crate::peer_connection::connect;
+use crate::peer_connection::{connect, dialer};
 use crate::rejection::Rejection;
 use crate::round_trips::RoundTrips;
 use crate::snapshot::{SnapshotReader, SpoolError};
@@ -36,7 +37,7 @@ use phoenixmldb_proto::internal::{
 };
 use phoenixmldb_types::{Connection as CameBy, GroupId};
 use std::collections::{BTreeMap, HashMap};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
@@ -126,7 +127,6 @@ fn endpoint(peer: &Peer) -> Result<Endpoint, TransportError> {
         .http2_keep_alive_interval(Duration::from_millis(KEEP_ALIVE_MS))
         .keep_alive_timeout(Duration::from_millis(KEEP_ALIVE_TIMEOUT_MS))
         .keep_alive_while_idle(true)
-        .tcp_nodelay(true)
         .initial_stream_window_size(8 << 20)
         .initial_connection_window_size(16 << 20))
 }
@@ -153,20 +153,38 @@ struct Connection {
     incoming: Streaming<FrameBatch>,
     /// Changes when the connection should be opened anew.
     encryption: watch::Receiver<u64>,
+    may_be_plain: bool,
+    stamp: Stamp,
+}
+
+/// The requests that one connection has not answered yet, by frame id.
+type Waiting = HashMap<u64, Reply>;
+
+fn pass_on(peer: &Peer, answers: FrameBatch, waiting: &mut Waiting) {
+    for frame in answers.frames {
+        let Some(reply) = waiting.remove(&frame.id) else { continue };
+        drop(reply.send(if frame.kind == ANSWERED {
+            Ok(frame.body)
+        } else {
+            let reason = Rejection::from(String::from_utf8_lossy(&frame.body).into_owned());
+            Err(TransportError::Refused { peer: peer.to_string(), reason })
+        }));
+    }
 }
 
 impl Pump {
     async fn run(self, mut queue: mpsc::Receiver<(Frame, Reply)>) {
         while let Some(first) = queue.recv().await {
-            let reason = match self.connect().await {
-                Ok(connection) => self.pump(first, &mut queue, connection).await,
-                Err(reason) => {
-                    drop(first.1.send(Err(self.unreachable(&reason))));
-                    reason
+            let mut ready = Some(first);
+            let mut connection = self.connect().await;
+            let reason = loop {
+                match connection {
+                    Ok(open) => connection = self.pump(&mut ready, &mut queue, open).await,
+                    Err(reason) => break reason,
                 }
             };
             // These requests would fail too. Their callers learn it at once instead of waiting for a timeout.
-            while let Ok((_, reply)) = queue.try_recv() {
+            while let Some((_, reply)) = ready.take().or_else(|| queue.try_recv().ok()) {
                 drop(reply.send(Err(self.unreachable(&reason))));
             }
         }
@@ -179,32 +197,40 @@ impl Pump {
     async fn connect(&self) -> Result<Connection, String> {
         let (to, encryption) = (self.addresses.now(&self.peer), encryption::generation());
         let endpoint = endpoint(&to).map_err(|error| error.to_string())?;
-        let limit = Duration::from_millis(CONNECT_TIMEOUT_MS + HANDSHAKE_TIMEOUT_MS);
-        let connect = async {
-            let channel = connect(&endpoint).await.map_err(|error| error.to_string())?;
-            let (outgoing, receiver) = mpsc::channel(1);
-            let stream = client(channel).exchange(ReceiverStream::new(receiver)).await;
-            let incoming = stream.map_err(|status| status.message().to_owned())?.into_inner();
-            Ok(Connection { to, outgoing, incoming, encryption })
-        };
-        tokio::time::timeout(limit, connect).await.map_err(|_| "connection timed out".to_owned())?
+        let (may_be_plain, stamp) = (!encryption::is_required(), dialer().stamp(&to.address));
+        let mut client = client(connect(&endpoint).await?);
+        let (outgoing, receiver) = mpsc::channel(1);
+        let stream = client.exchange(ReceiverStream::new(receiver));
+        let stream = tokio::time::timeout(Duration::from_millis(HANDSHAKE_WAIT_MS), stream).await;
+        let stream = stream.map_err(|_| "connection timed out".to_owned())?;
+        let incoming = stream.map_err(|status| status.message().to_owned())?.into_inner();
+        Ok(Connection { to, outgoing, incoming, encryption, may_be_plain, stamp })
     }
 
-    /// Uses a connection until it breaks, and returns the reason.
+    /// Uses a connection until it is outdated, and returns its successor, or until it breaks, and returns the reason.
     async fn pump(
         &self,
-        first: (Frame, Reply),
+        ready: &mut Option<(Frame, Reply)>,
         queue: &mut mpsc::Receiver<(Frame, Reply)>,
         connection: Connection,
-    ) -> String {
-        let Connection { to, outgoing, mut incoming, mut encryption } = connection;
-        let mut waiting: HashMap<u64, Reply> = HashMap::new();
+    ) -> Result<Connection, String> {
+        let Connection { to, outgoing, mut incoming, mut encryption, may_be_plain, stamp } = connection;
+        let mut waiting = Waiting::new();
         let mut next_id = 0u64;
-        let mut ready = Some(first);
+        // The old connection serves until the new one is open. Between distant nodes, that can take an election timeout.
+        let mut renewal = encryption.clone();
+        let mut successor = pin!(async {
+            tokio::select! { _ = renewal.changed() => {}, () = stamp.moved() => {} }
+            Box::pin(self.connect()).await
+        });
+        let lost = |reason: &str| {
+            stamp.report_loss();
+            reason.to_owned()
+        };
         let reason = loop {
             tokio::select! {
                 permit = outgoing.reserve(), if ready.is_some() => {
-                    let Ok(permit) = permit else { break "the connection was closed".to_owned() };
+                    let Ok(permit) = permit else { break lost("the connection was closed") };
                     if !self.addresses.hold(&to) {
                         break "the peer's address has changed".to_owned();
                     }
@@ -231,34 +257,35 @@ impl Pump {
                     }
                 }
                 queued = queue.recv(), if ready.is_none() => match queued {
-                    Some(queued) => ready = Some(queued),
-                    None => return "shutting down".to_owned(),
+                    Some(queued) => *ready = Some(queued),
+                    None => return Err("shutting down".to_owned()),
                 },
-                // Between two requests, so that none of them fails.
-                Ok(()) = encryption.changed(), if ready.is_none() && waiting.is_empty() => {
-                    return "the TLS configuration has changed".to_owned();
+                // Nothing more should travel in plaintext. This waits for a pause between requests, so that none of them fails.
+                Ok(()) = encryption.changed(), if may_be_plain && ready.is_none() && waiting.is_empty() => {
+                    return Err("the TLS configuration has changed".to_owned());
+                }
+                successor = &mut successor => {
+                    let (peer, open) = (self.peer.clone(), outgoing.clone());
+                    let last_answers = async move {
+                        while !waiting.is_empty() && let Ok(Some(batch)) = incoming.message().await {
+                            pass_on(&peer, batch, &mut waiting);
+                        }
+                        drop(open);
+                    };
+                    tokio::spawn(tokio::time::timeout(Duration::from_millis(REPLACED_CONNECTION_MS_MAX), last_answers));
+                    return successor;
                 }
                 batch = incoming.message() => match batch {
-                    Ok(Some(batch)) => {
-                        for frame in batch.frames {
-                            let Some(reply) = waiting.remove(&frame.id) else { continue };
-                            drop(reply.send(if frame.kind == ANSWERED {
-                                Ok(frame.body)
-                            } else {
-                                let reason = Rejection::from(String::from_utf8_lossy(&frame.body).into_owned());
-                                Err(TransportError::Refused { peer: self.peer.to_string(), reason })
-                            }));
-                        }
-                    }
-                    Ok(None) => break "the peer closed the connection".to_owned(),
-                    Err(status) => break status.message().to_owned(),
+                    Ok(Some(batch)) => pass_on(&self.peer, batch, &mut waiting),
+                    Ok(None) => break lost("the peer closed the connection"),
+                    Err(status) => break lost(status.message()),
                 },
             }
         };
-        for (_, reply) in ready.map(|(_, reply)| (0, reply)).into_iter().chain(waiting) {
+        for reply in waiting.into_values() {
             drop(reply.send(Err(self.unreachable(&reason))));
         }
-        reason
+        Err(reason)
     }
 }
 
@@ -276,6 +303,10 @@ impl Transport for GrpcTransport {
         let frame = Frame { id: 0, group: group.0, kind: kind as u32, body };
         let unreachable =
             |reason: &str| TransportError::Unreachable { peer: peer.to_string(), reason: reason.to_owned() };
+        // Every member is probed, even if it shares no group with this node.
+        if kind == Kind::Probe {
+            dialer().refresh(&self.addresses.now(peer).address);
+        }
         let sent = Instant::now();
         self.lane(peer, lane).try_send((frame, reply)).map_err(|_| unreachable("the send queue is full"))?;
         let answer = answer.await.map_err(|_| unreachable("the connection was dropped"))?;
@@ -324,7 +355,7 @@ impl Transport for GrpcTransport {
     ) -> Result<Bytes, TransportError> {
         let unreachable = |reason: String| TransportError::Unreachable { peer: peer.to_string(), reason };
         let peer = &self.addresses.now(peer);
-        let channel = connect(&endpoint(peer)?).await.map_err(|error| unreachable(error.to_string()))?;
+        let channel = connect(&endpoint(peer)?).await.map_err(unreachable)?;
         let (sender, receiver) = mpsc::channel(2);
         let (cluster_id, from, to) = (self.cluster_id.clone(), self.own_id, peer.raft_id);
         let header = SnapshotHeader { cluster_id, from, to, group: group.0, vote, meta };
@@ -428,7 +459,7 @@ impl RaftService for RaftRpc {
         let runtime = groups.config().runtime.clone();
         runtime.spawn(async move {
             let mut waiting = FuturesUnordered::new();
-            let mut closed = std::pin::pin!(groups.closed());
+            let mut closed = pin!(groups.closed());
             loop {
                 let batch = tokio::select! {
                     biased;

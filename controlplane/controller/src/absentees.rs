@@ -7,8 +7,9 @@
 
 use crate::heartbeats::Heartbeats;
 use crate::limits::SUSPECT_AFTER_MS;
-use phoenixmldb_proto::admin::NodeView;
-use phoenixmldb_proto::internal::{RecallRequest, RecallResponse};
+use crate::problems::{failed_dial, problem};
+use phoenixmldb_proto::admin::{NodeView, Problem};
+use phoenixmldb_proto::internal::{DialFailure, DialStep, RecallRequest, RecallResponse};
 use phoenixmldb_proto::states::NodeStatus;
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::intent::{AWAITS_JOIN, IDENTITY_LOST, STARTED_EMPTY};
@@ -87,6 +88,32 @@ impl Absentees {
         }
     }
 
+    /// Reports the nodes that count as down although they are running, because a restart would not help them.
+    pub(crate) fn explain(&self, leader: &NodeName, nodes: &[NodeView], problems: &mut Vec<Problem>) {
+        let unexplained = nodes.iter().filter(|node| node.state() == NodeStatus::Down && node.cause.is_empty());
+        for name in unexplained.map(|node| node.name.as_str()) {
+            let absentee = self.0.iter().find(|(known, one)| known.as_str() == name && one.answer.is_running);
+            let Some((_, Absentee { answer, .. })) = absentee else { continue };
+            let has = |one: &Problem, kind: &str| one.kind == kind && one.subject == name;
+            let failure = DialFailure { step: answer.failed_step, reason: String::new() };
+            let found = match failure.step() {
+                // Probes cannot tell these from a faulty network.
+                DialStep::Lookup | DialStep::Handshake => {
+                    problems.retain(|one| !has(one, "network"));
+                    failed_dial("warn", name, leader.as_str(), &failure)
+                }
+                _ if problems.iter().any(|one| has(one, "network") || has(one, "disk")) => continue,
+                DialStep::Connect => failed_dial("warn", name, leader.as_str(), &failure),
+                DialStep::Unspecified => {
+                    let text = "is running, but its heartbeats do not arrive".to_owned();
+                    let next = "wait if it is starting; otherwise, check its log, disk and network".to_owned();
+                    problem("network", "warn", name, text, next)
+                }
+            };
+            problems.push(found);
+        }
+    }
+
     /// Marks the nodes that are running without their disks.
     pub(crate) fn annotate(&self, nodes: &mut [NodeView]) {
         for (name, absentee) in self.0.iter().filter(|(_, absentee)| absentee.answer.has_lost_identity) {
@@ -108,7 +135,8 @@ mod tests {
     use phoenixmldb_state::{Command, apply};
 
     const NOW: Duration = Duration::from_secs(20);
-    const LOST: RecallResponse = RecallResponse { has_lost_identity: true, needs_join: false };
+    const LOST: RecallResponse =
+        RecallResponse { has_lost_identity: true, needs_join: false, is_running: false, failed_step: 0 };
 
     /// The recalls while node3 is silent: name, address, and whether the node may join.
     fn recalled(absentees: &mut Absentees, state: &ClusterState) -> Vec<String> {
@@ -133,6 +161,21 @@ mod tests {
         assert_eq!(recalled(&mut absentees, &state), ["node3 node3:5433 true"], "after its replicas have moved");
         apply(&mut state, &Command::Forget { node: name(3), now_ms: 6 });
         assert!(recalled(&mut absentees, &state).is_empty());
+    }
+
+    #[test]
+    fn a_silent_node_says_which_step_of_its_connections_fails() {
+        let mut absentees = Absentees::default();
+        recalled(&mut absentees, &cluster());
+        absentees.record(
+            &name(3),
+            RecallResponse { is_running: true, failed_step: DialStep::Lookup.into(), ..Default::default() },
+        );
+        let mut problems = vec![Problem { kind: "network".into(), subject: "node3".into(), ..Problem::default() }];
+        let down = NodeView { name: "node3".into(), state: "down".into(), ..NodeView::default() };
+        absentees.explain(&name(1), &[down], &mut problems);
+        let texts = Vec::from_iter(problems.iter().map(|problem| format!("{}: {}", problem.subject, problem.text)));
+        assert_eq!(texts, ["node3: cannot connect to node1: name lookup failed"]);
     }
 
     #[test]

@@ -337,6 +337,7 @@ impl Controller {
         cluster.problems.extend(self.tls_problem(&state, &self.heartbeats.lock(), viewpoint.now));
         cluster.problems.extend(self.ask_splitter(&state, |splitter| splitter.problems(self.now_ms())));
         self.absentees.lock().annotate(&mut cluster.nodes);
+        self.absentees.lock().explain(&self.own, &cluster.nodes, &mut cluster.problems);
         let is_gone = |name: &NodeName| {
             let mut gone =
                 cluster.nodes.iter().filter(|node| [IDENTITY_LOST, DISK_ABANDONED].contains(&node.cause.as_str()));

@@ -5,7 +5,7 @@ use crate::backlogs::{Backlog, Sample, applied_position};
 use crate::limits::{DOWN_AFTER_MS, ESTABLISHED_AFTER_MS, NOTE_BYTES_MAX, NOTES_MAX, SUSPECT_AFTER_MS};
 use crate::request_rates::RequestRates;
 use phoenixmldb_proto::admin::{NodeLoad, RefusedCall};
-use phoenixmldb_proto::internal::{ElectionReport, GroupReport, Incident, LinkFault};
+use phoenixmldb_proto::internal::{DialFailure, ElectionReport, GroupReport, Incident, LinkFault};
 use phoenixmldb_proto::states::NodeStatus;
 use phoenixmldb_proto::v1::BackupReport;
 use phoenixmldb_raft::Election;
@@ -67,6 +67,8 @@ pub struct Heartbeat {
     pub link_faults: BTreeMap<RaftId, LinkFault>,
     /// The peers that another node reaches, but this one has just failed to.
     pub missed_peers: BTreeMap<RaftId, LinkFault>,
+    /// The peers to which it cannot open a connection.
+    pub dial_failures: BTreeMap<RaftId, DialFailure>,
     pub incidents: Vec<Incident>,
     /// The backups that have lately reported to the node.
     pub backups: Vec<BackupReport>,
@@ -104,6 +106,8 @@ impl Heartbeat {
         for faults in [&mut self.link_faults, &mut self.missed_peers] {
             faults.retain(|peer, _| state.by_raft_id(*peer).is_some());
         }
+        self.dial_failures.retain(|peer, _| state.by_raft_id(*peer).is_some());
+        self.dial_failures.values_mut().for_each(|failure| shorten(&mut failure.reason, NOTE_BYTES_MAX));
         self.incidents.truncate(NOTES_MAX);
         for Incident { what, next } in &mut self.incidents {
             [what, next].into_iter().for_each(|text| shorten(text, NOTE_BYTES_MAX));

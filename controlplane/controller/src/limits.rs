@@ -3,8 +3,8 @@
 /// Longest wait for one answer of another node, in milliseconds: then the next node is asked.
 pub const CALL_TIMEOUT_MS: u64 = 1_000;
 
-/// Longest wait for a connection, in milliseconds.
-pub const CONNECT_TIMEOUT_MS: u64 = 300;
+/// Round trips that a call gets beyond its time limit, in round trips: the connection, the handshake, the call and a commit.
+pub const CALL_ROUND_TRIPS_MAX: u32 = 4;
 
 /// Time a caller looks for the control leader before it gives up, in milliseconds: several elections.
 pub const LEADER_SEARCH_MS: u64 = 3_000;

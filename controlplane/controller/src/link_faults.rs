@@ -1,6 +1,6 @@
 //! Names the common factor of the faulty links that nodes report: one node, or single links. Pure.
 
-use phoenixmldb_proto::internal::LinkFault;
+use phoenixmldb_proto::internal::{DialFailure, DialStep, LinkFault};
 use phoenixmldb_types::NodeName;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,9 +10,22 @@ const CULPRIT_LINKS_MIN: usize = 2;
 /// Most findings, in findings: a failed switch can break hundreds of links.
 const FINDINGS_MAX: usize = 8;
 
-/// The worst fault that is reported for each pair of nodes.
+/// The worst fault that is reported for each pair of nodes, and why connections from one node to another do not open.
 #[derive(Default)]
-pub(crate) struct LinkFaults<'a>(BTreeMap<[&'a NodeName; 2], LinkFault>);
+pub(crate) struct LinkFaults<'a>(BTreeMap<[&'a NodeName; 2], LinkFault>, BTreeMap<[&'a NodeName; 2], &'a DialFailure>);
+
+/// Says which step of the connections from `from` to `to` fails, and what to check. The reason may be empty.
+pub(crate) fn explain_dial(from: &str, to: &str, failure: &DialFailure) -> (String, String) {
+    let (step, check) = match failure.step() {
+        DialStep::Lookup => ("name lookup", format!("the name servers of {from}, and the host name of {to}")),
+        DialStep::Handshake => ("TLS handshake", format!("the clocks, certificates and load of {from} and {to}")),
+        DialStep::Connect | DialStep::Unspecified => {
+            ("TCP connect", format!("the routes and firewalls between {from} and {to}"))
+        }
+    };
+    let separator = if failure.reason.is_empty() { "" } else { ": " };
+    (format!("{step} failed{separator}{}", failure.reason), format!("check {check}"))
+}
 
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) struct Finding<'a> {
@@ -25,6 +38,10 @@ impl<'a> LinkFaults<'a> {
     pub(crate) fn add(&mut self, reporter: &'a NodeName, peer: &'a NodeName, fault: LinkFault) {
         let worst = self.0.entry([reporter.min(peer), reporter.max(peer)]).or_insert(fault);
         *worst = fault.max(*worst);
+    }
+
+    pub(crate) fn add_dial_failure(&mut self, from: &'a NodeName, to: &'a NodeName, failure: &'a DialFailure) {
+        self.1.insert([from, to], failure);
     }
 
     /// Explains the links with as few findings as it can, beginning with the node that has most of them. A node whose
@@ -41,7 +58,17 @@ impl<'a> LinkFaults<'a> {
             let peers: Vec<&str> =
                 own.iter().flat_map(|(ends, _)| ends).filter(|end| **end != subject).map(|end| end.as_str()).collect();
             let fault = own.iter().map(|(_, fault)| *fault).min().unwrap_or_default();
-            findings.push(describe(subject, &peers, fault));
+            let mut finding = describe(subject, &peers, fault);
+            let is_own = |[from, to]: [&NodeName; 2]| own.iter().any(|(ends, _)| *ends == [from.min(to), from.max(to)]);
+            let failures = self.1.iter().filter(|(ends, _)| fault == LinkFault::Unreachable && is_own(**ends));
+            if let Some(([from, to], failure)) = failures.min_by_key(|(_, one)| one.step() == DialStep::Connect) {
+                let (why, check) = explain_dial(from.as_str(), to.as_str(), failure);
+                finding.text = format!("{} ({from} to {to}: {why})", finding.text);
+                if failure.step() != DialStep::Connect {
+                    finding.next = format!("{check}; no restart is needed");
+                }
+            }
+            findings.push(finding);
         }
         findings
     }
@@ -98,6 +125,24 @@ mod tests {
             ]
         );
         assert_eq!(explained(&[], &[]), [""; 0]);
+    }
+
+    #[test]
+    fn the_step_that_fails_is_named() {
+        let names = Vec::from_iter((0..4).map(name));
+        for (step, text, next) in [
+            (DialStep::Lookup, "name lookup failed: why)", "check the name servers of node1,"),
+            (DialStep::Connect, "TCP connect failed: why)", "check the routes and firewalls"),
+            (DialStep::Handshake, "TLS handshake failed: why)", "check the clocks, certificates"),
+        ] {
+            let failure = DialFailure { step: step.into(), reason: "why".to_owned() };
+            let mut faults = LinkFaults::default();
+            faults.add(&names[3], &names[1], LinkFault::Unreachable);
+            faults.add_dial_failure(&names[1], &names[3], &failure);
+            let finding = faults.findings(|_| false).remove(0);
+            assert!(finding.text.ends_with(&format!("(node1 to node3: {text}")), "{finding:?}");
+            assert!(finding.next.starts_with(next), "{finding:?}");
+        }
     }
 
     #[test]

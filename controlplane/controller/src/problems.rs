@@ -8,11 +8,11 @@ use crate::heartbeats::{Health, Heartbeat, Heartbeats, has_vote};
 use crate::limits::{
     BEHIND_AFTER_MS, CLOCK_OFF_MS, DISK_FILLING_BYTES, DISK_FILLING_PERCENT, PROBLEM_REPEATED_AFTER_MS,
 };
-use crate::link_faults::LinkFaults;
+use crate::link_faults::{LinkFaults, explain_dial};
 use crate::time_span::span;
 use crate::trends::Trends;
 use phoenixmldb_proto::admin::{DataLossView, NodeLoad, Problem};
-use phoenixmldb_proto::internal::LinkFault;
+use phoenixmldb_proto::internal::{DialFailure, DialStep, LinkFault};
 use phoenixmldb_state::{ClusterState, Event, NodeRecord, NodeState};
 use phoenixmldb_types::shard_map::{DataLoss, Replica};
 use phoenixmldb_types::{DirectoryState, GroupId, NodeName, RaftId, ShardMap};
@@ -56,6 +56,13 @@ pub(crate) struct Observations<'a> {
 
 pub(crate) fn problem(kind: &str, level: &str, subject: impl ToString, text: String, next: String) -> Problem {
     Problem { kind: kind.to_owned(), subject: subject.to_string(), text, next, level: level.to_owned() }
+}
+
+/// The problem of a running node `from` whose connections to `to` do not open.
+#[must_use]
+pub fn failed_dial(level: &str, from: &str, to: &str, failure: &DialFailure) -> Problem {
+    let (why, check) = explain_dial(from, to, failure);
+    problem("network", level, from, format!("cannot connect to {to}: {why}"), check)
 }
 
 /// The problem of a timestamp oracle with this many `voters`, if it has no quorum without those that are `gone`.
@@ -252,6 +259,7 @@ impl Observations<'_> {
 
     fn network(&self) -> Vec<Problem> {
         let mut faults = LinkFaults::default();
+        let mut unresolved = None;
         for name in self.state.nodes.keys() {
             let Some(last) = self.heartbeats.current(name, self.now) else { continue };
             let named = |(peer, fault): (&RaftId, &LinkFault)| Some((&self.state.by_raft_id(*peer)?.name, *fault));
@@ -261,9 +269,19 @@ impl Observations<'_> {
             for (peer, fault) in last.link_faults.iter().filter_map(named).chain(down) {
                 faults.add(name, peer, fault);
             }
+            for (peer, failure) in &last.dial_failures {
+                let Some(peer) = self.state.by_raft_id(*peer).map(|peer| &peer.name) else { continue };
+                faults.add_dial_failure(name, peer, failure);
+                if failure.step() == DialStep::Lookup {
+                    unresolved.get_or_insert_with(|| failed_dial("notice", name.as_str(), peer.as_str(), failure));
+                }
+            }
         }
         let findings = faults.findings(|node| self.heartbeats.current(node, self.now).is_none());
-        findings.into_iter().map(|one| problem("network", "warn", one.subject, one.text, one.next)).collect()
+        // A name that no node resolves makes no link stand out.
+        let unresolved = unresolved.filter(|_| findings.is_empty());
+        let found = findings.into_iter().map(|one| problem("network", "warn", one.subject, one.text, one.next));
+        found.chain(unresolved).collect()
     }
 
     fn hung_disk(&self, name: &NodeName) -> Option<Problem> {

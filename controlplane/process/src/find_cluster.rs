@@ -12,9 +12,9 @@ use crate::greet::{Unanswered, hello, hello_each};
 use crate::limits::{FORMING_STEADY_MS, HELLO_INTERVAL_MS, RECALL_VALID_MS, SHARED_NAME_VOTES_MAX};
 use crate::process::{Process, apply_intent};
 use crate::readiness::NOT_INITIALISED;
-use phoenixmldb_controller::limits::CALL_TIMEOUT_MS;
 use phoenixmldb_controller::membership::Membership;
 use phoenixmldb_proto::internal::Greeting;
+use phoenixmldb_raft::peer_connection::dialer;
 use phoenixmldb_types::intent::INTENT_FILE;
 use phoenixmldb_types::{ClusterId, Code, boxed};
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,8 +38,7 @@ struct Search {
 /// All addresses of a peer's name if it has several IPv4 or several IPv6 addresses, because it may stand for several
 /// nodes. Otherwise the name itself.
 async fn addresses_of(peer: &str) -> Vec<String> {
-    let found = tokio::time::timeout(Duration::from_millis(CALL_TIMEOUT_MS), tokio::net::lookup_host(peer)).await;
-    let found: BTreeSet<SocketAddr> = found.ok().and_then(Result::ok).map(Iterator::collect).unwrap_or_default();
+    let found: BTreeSet<SocketAddr> = dialer().resolve(peer).await.into_iter().collect();
     let ipv4 = found.iter().filter(|address| address.is_ipv4()).count();
     if ipv4 > 1 || found.len() - ipv4 > 1 {
         found.iter().map(ToString::to_string).collect()

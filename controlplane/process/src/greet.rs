@@ -2,12 +2,12 @@
 
 use phoenixmldb_controller::limits::CALL_TIMEOUT_MS;
 use phoenixmldb_controller::link::unavailable;
-use phoenixmldb_controller::peers::{Dialer, TcpDialer};
+use phoenixmldb_controller::peers::{Dialer, TcpDialer, within};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::call_outcome::never_sent;
 use phoenixmldb_proto::internal::Greeting;
 use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
-use phoenixmldb_tls::TlsError;
+use phoenixmldb_raft::dialer::DialError;
 use phoenixmldb_types::Code;
 use std::time::Duration;
 
@@ -26,16 +26,25 @@ pub(crate) async fn hello(address: &str, greeting: Greeting) -> Result<Greeting,
 
 /// Greets an address once, over a connection from `dialer`.
 pub(crate) async fn hello_with(dialer: &dyn Dialer, address: &str, greeting: Greeting) -> Result<Greeting, Unanswered> {
+    hello_within(dialer, address, greeting, CALL_TIMEOUT_MS).await
+}
+
+/// The same with another time limit. The distance to the address is added to it.
+pub(crate) async fn hello_within(
+    dialer: &dyn Dialer,
+    address: &str,
+    greeting: Greeting,
+    limit_ms: u64,
+) -> Result<Greeting, Unanswered> {
     let channel = dialer.channel(address).map_err(|error| Unanswered { is_reachable: false, error })?;
     let mut client = ControlServiceClient::new(channel);
-    let limit = Duration::from_millis(CALL_TIMEOUT_MS);
-    match tokio::time::timeout(limit, client.hello(greeting)).await {
+    match within(dialer, address, Duration::from_millis(limit_ms), Box::pin(client.hello(greeting))).await {
         Ok(Ok(answer)) => Ok(answer.into_inner()),
         Ok(Err(status)) => {
             let error = distrusted(address, &status).unwrap_or_else(|| PublicError::from(&status));
             Err(Unanswered { is_reachable: !never_sent(&status), error })
         }
-        Err(_) => {
+        Err(limit) => {
             let error = unavailable(format!("no response within {} ms", limit.as_millis()));
             Err(Unanswered { is_reachable: true, error })
         }
@@ -53,7 +62,7 @@ pub(crate) async fn hello_each(
 /// The error of a call that was never sent, because the certificate at this address is not one of this cluster.
 fn distrusted(address: &str, status: &tonic::Status) -> Option<PublicError> {
     let mut causes = std::iter::successors(std::error::Error::source(status), |error| (*error).source());
-    let TlsError::Distrusted(why) = causes.find_map(|cause| cause.downcast_ref::<TlsError>())? else { return None };
+    let why = &causes.find_map(|cause| cause.downcast_ref::<DialError>()).filter(|error| error.is_distrusted)?.reason;
     let help = "check the address, and that any join token was issued by that cluster";
     Some(PublicError::new(Code::TlsRequired, format!("{address}: {why}")).help(help))
 }

@@ -315,14 +315,17 @@ pub(crate) const MEMBER_LOOKUP_INTERVAL_MS: u64 = 30_000;
 /// The same while a name does not resolve, and the shortest time between two lookups that requests cause, in milliseconds.
 pub(crate) const MEMBER_LOOKUP_INTERVAL_MS_MIN: u64 = 1_000;
 
-/// Longest wait for the address of a member, in milliseconds: the default timeout of a resolver for one name server.
-pub(crate) const MEMBER_LOOKUP_MS_MAX: u64 = 5_000;
+/// Longest wait for the address of a member, in milliseconds.
+pub(crate) const MEMBER_LOOKUP_MS_MAX: u64 = phoenixmldb_raft::limits::LOOKUP_MS_MAX;
+
+/// How long it is remembered that the name of a joining node resolves to its address, in milliseconds: several of its retries.
+pub(crate) const JOIN_LOOKUP_KEPT_MS: u64 = 10_000;
 
 /// How long a member keeps its addresses while its name does not resolve, in milliseconds. It bridges the restart of a name
 /// server, and is short because the address of a stopped container goes to the next one.
 pub(crate) const MEMBER_ADDRESS_KEPT_MS: u64 = 120_000;
 
-/// Longest time that a call waits for a name server, in milliseconds. It must end before a joining node gives up its call.
+/// Longest time that a call waits for the members' new addresses, in milliseconds. It must end before a joining node gives up its call.
 pub(crate) const CALLER_LOOKUP_MS_MAX: u64 = 400;
 
 /// Most lookups for joining nodes at a time. Each occupies a thread until the name server answers.

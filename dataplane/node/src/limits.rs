@@ -48,9 +48,6 @@ pub const INVENTORY_QUORUM_MS_MAX: u64 = 1_000;
 /// milliseconds: each attempt delays one request by [`CLOCK_HEDGE_MS`] while the link is still down.
 pub const CLOCK_RELAY_MS: u64 = 3_000;
 
-/// Longest wait for a connection to another node, in milliseconds.
-pub const CONNECT_TIMEOUT_MS: u64 = 300;
-
 /// Time between two keep-alive pings on a connection to another node, in milliseconds; the same as on Raft's
 /// connections.
 pub const KEEP_ALIVE_MS: u64 = phoenixmldb_raft::limits::KEEP_ALIVE_MS;

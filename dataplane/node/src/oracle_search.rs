@@ -11,9 +11,7 @@
 //!
 //! `timestamps.rs` decides when to ask; `replicas/clock_leader.rs` answers.
 
-use crate::limits::{
-    CLOCK_ELECTIONS_MS_MAX, CLOCK_HEDGE_MS, CLOCK_RELAY_MS, CLOCK_WAIT_MS, CONNECT_TIMEOUT_MS, PATIENCE_DOUBLINGS_MAX,
-};
+use crate::limits::{CLOCK_ELECTIONS_MS_MAX, CLOCK_HEDGE_MS, CLOCK_RELAY_MS, CLOCK_WAIT_MS, PATIENCE_DOUBLINGS_MAX};
 use crate::replicas::Replicas;
 use crate::timestamps::ClockSource;
 use async_trait::async_trait;
@@ -21,6 +19,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_raft::limits::CONNECT_WAIT_MS;
 use phoenixmldb_types::{GroupId, MapNode, NodeName, Timestamp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -29,7 +28,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// First wait for one member.
-const ANSWER_LIMIT: Duration = Duration::from_millis(2 * CONNECT_TIMEOUT_MS);
+const ANSWER_LIMIT: Duration = Duration::from_millis(2 * CONNECT_WAIT_MS);
 
 /// Asks one member of the oracle, which may be this node.
 #[async_trait]

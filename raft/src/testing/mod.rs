@@ -8,10 +8,12 @@
 //! All random choices come from one seed. A lost message is never answered, as on a real network, so the timeouts of
 //! senders are tested too. On a runtime with paused time, minutes of a cluster's life take a second.
 
+mod connections;
 mod disk;
 mod network;
 mod storage_suite;
 
+pub use connections::{Connections, Purpose, Setup};
 pub use disk::{SimImage, SimLog, SimWrite};
 pub use network::{SimNetwork, Weather};
 pub use storage_suite::run_storage_suite;

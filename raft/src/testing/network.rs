@@ -1,6 +1,7 @@
 //! A simulated network that delays, loses, repeats and cuts off messages.
 
 use super::Dice;
+use super::connections::{Connections, Purpose};
 use crate::groups::Groups;
 use crate::limits::SNAPSHOT_IDLE_MS_MAX;
 use crate::peer::Peer;
@@ -46,6 +47,7 @@ pub struct Weather {
 /// Connects the groups of several simulated nodes.
 pub struct SimNetwork {
     state: Mutex<NetworkState>,
+    pub connections: Connections,
 }
 
 struct NetworkState {
@@ -89,6 +91,7 @@ impl SimNetwork {
                 dice: Dice::new(seed),
                 requests: BTreeMap::new(),
             }),
+            connections: Connections::default(),
         })
     }
 
@@ -99,11 +102,13 @@ impl SimNetwork {
 
     /// Connects a node, by the Raft identity in its configuration.
     pub fn attach(&self, groups: &Arc<Groups>) {
+        self.connections.forget(groups.config().own.raft_id);
         self.state.lock().nodes.insert(groups.config().own.raft_id, Arc::downgrade(groups));
     }
 
     /// Removes a node whose process is gone. Connections to it are refused.
     pub fn detach(&self, node: u64) {
+        self.connections.forget(node);
         self.state.lock().nodes.remove(&node);
     }
 
@@ -189,6 +194,7 @@ impl SimNetwork {
     }
 
     pub fn heal(&self) {
+        self.connections.heal();
         let mut state = self.state.lock();
         state.cuts.clear();
         state.firewalled.clear();
@@ -274,6 +280,11 @@ struct SimTransport {
 }
 
 impl SimTransport {
+    async fn open(&self, peer: &Peer, lane: Lane) -> Result<(), TransportError> {
+        let opened = self.network.connections.open(self.own, peer.raft_id, Purpose::Raft(lane)).await;
+        opened.map_err(|error| TransportError::Unreachable { peer: peer.to_string(), reason: error.to_string() })
+    }
+
     fn refused(peer: &Peer, reason: impl ToString) -> TransportError {
         TransportError::Refused { peer: peer.to_string(), reason: reason.to_string().into() }
     }
@@ -289,13 +300,14 @@ impl Transport for SimTransport {
     async fn call(
         &self,
         peer: &Peer,
-        _lane: Lane,
+        lane: Lane,
         group: GroupId,
         kind: Kind,
         body: Bytes,
     ) -> Result<Bytes, TransportError> {
         *self.network.state.lock().requests.entry(kind as u32).or_default() += 1;
         self.network.connect(peer.raft_id).await;
+        self.open(peer, lane).await?;
         self.network.fit([self.own, peer.raft_id], body.len()).await;
         self.network.travel(self.own, peer.raft_id).await;
         let node = self.network.node(peer)?;
@@ -323,6 +335,7 @@ impl Transport for SimTransport {
         mut chunks: Box<dyn SnapshotReader>,
     ) -> Result<Bytes, TransportError> {
         let idle = Duration::from_millis(SNAPSHOT_IDLE_MS_MAX);
+        self.open(peer, Lane::Bulk).await?;
         let node = self.network.node(peer)?;
         let mut spool = node.spool().map_err(|error| Self::refused(peer, error))?;
         let (mut total, mut count) = (Xxh3::new(), 0);

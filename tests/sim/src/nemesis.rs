@@ -5,7 +5,7 @@
 use crate::history::History;
 use crate::hung_disks::{end_stalls, stall_disks};
 use crate::world::{DiskCopy, Node, World};
-use phoenixmldb_raft::testing::{Dice, Weather};
+use phoenixmldb_raft::testing::{Dice, Setup, Weather};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,6 +34,10 @@ const APPLY_DELAY_MS_MAX: u64 = 50;
 /// Most entries that a shortened log loses in each group.
 const LOST_ENTRIES_MAX: u64 = 30;
 
+/// Longest name lookup, and longest TCP connect or TLS handshake, in milliseconds: several times what a caller waits.
+const LOOKUP_MS_MAX: u64 = 2_500;
+const HANDSHAKE_MS_MAX: u64 = 700;
+
 /// Causes faults, and some repairs in between, and repairs everything at the end. Returns the number of faults.
 pub async fn disturb(world: &Arc<World>, history: &History, interventions: u64) -> u64 {
     let mut dice = Dice::new(world.seed() ^ 0xfa_17);
@@ -45,7 +49,13 @@ pub async fn disturb(world: &Arc<World>, history: &History, interventions: u64) 
         faults += 1;
     }
     let stalling = tokio::spawn(stall_disks(world.clone()));
+    let mut dialing = Dice::new(world.seed() ^ 0xd1_a1);
+    let dialing_per_mille = if dialing.chance(400) { 300 } else { 0 };
     for nth in 0..interventions {
+        if dialing.chance(dialing_per_mille) {
+            slow_down_dialing(world, history, &mut dialing);
+            faults += 1;
+        }
         if nth == interventions / 2 {
             world.finish_upgrade();
         }
@@ -215,6 +225,20 @@ async fn intervene(
         }
     }
     true
+}
+
+/// Makes one node open all its connections again, with slow or failing lookups and slow handshakes.
+fn slow_down_dialing(world: &World, history: &History, dice: &mut Dice) {
+    let node = &world.nodes[world.any_place(dice)];
+    let setup = Setup {
+        lookup_ms: dice.between(0, LOOKUP_MS_MAX),
+        lookups_fail: dice.chance(200),
+        connect_ms: dice.between(0, HANDSHAKE_MS_MAX),
+        handshake_ms: dice.between(0, HANDSHAKE_MS_MAX),
+    };
+    history.note(&format!("{} loses its connections: {setup:?}", node.name));
+    world.network.connections.set_setup(node.id, setup);
+    world.network.connections.close(node.id);
 }
 
 fn set_apply_delay(world: &World, at: usize, per_entry: Duration) {

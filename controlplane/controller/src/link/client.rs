@@ -3,15 +3,15 @@
 use crate::json;
 use crate::limits::{CALL_TIMEOUT_MS, LEADER_SEARCH_MS, MESSAGE_BYTES_MAX, RECOVERY_MS_MAX};
 use crate::membership::Membership;
-use crate::peers::{Dialer, PeerChannel};
+use crate::peers::{Dialer, PeerChannel, failure_to_wire, travel_time, within};
 use futures::future::{BoxFuture, FutureExt, TryFutureExt};
 use parking_lot::Mutex;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::call_outcome::never_sent;
 use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
 use phoenixmldb_proto::internal::{
-    ControlCallRequest, HeartbeatRequest, HeartbeatResponse, NodeDescription, RegisterRequest, WatchMapRequest,
-    WatchMapResponse,
+    ControlCallRequest, DialFailure, HeartbeatRequest, HeartbeatResponse, NodeDescription, RegisterRequest,
+    WatchMapRequest, WatchMapResponse,
 };
 use phoenixmldb_types::{CallId, ClusterMap, Code, ContainerChange, ControlRequest, ControlResponse, RaftId, boxed};
 use std::error::Error as _;
@@ -24,7 +24,7 @@ use tonic::{Response, Status, Streaming};
 type AnyAnswer = Box<dyn std::any::Any + Send>;
 type AnyCall<'a> = dyn Fn(ControlServiceClient<PeerChannel>) -> BoxFuture<'a, Result<AnyAnswer, Status>> + Sync + 'a;
 
-/// How long a call may take.
+/// How long a call may take between nodes that are close to each other.
 #[derive(Clone, Copy)]
 pub(super) struct Timeouts {
     /// Including the search for the leader.
@@ -131,6 +131,17 @@ impl ControlClient {
             .max_encoding_message_size(MESSAGE_BYTES_MAX))
     }
 
+    /// Limits a call to the node at `address` to the usual time.
+    pub(super) async fn limited<T>(&self, address: &str, call: impl Future<Output = T>) -> Result<T, Duration> {
+        within(&*self.dialer, address, Duration::from_millis(CALL_TIMEOUT_MS), call).await
+    }
+
+    /// The members to which no connection opens, by their Raft identity.
+    pub fn dial_failures<'a>(&'a self, map: Option<&'a ClusterMap>) -> impl Iterator<Item = (u64, DialFailure)> {
+        let nodes = map.into_iter().flat_map(|map| &map.nodes);
+        nodes.filter_map(|node| Some((node.raft_id.0, failure_to_wire(self.dialer.failure(&node.peer_address)?))))
+    }
+
     /// Takes the addresses of the controllers from a new map.
     pub fn update(&self, map: &ClusterMap) {
         let known: Vec<String> =
@@ -176,15 +187,18 @@ impl ControlClient {
     /// The types of the call are erased, so that this loop is compiled once.
     #[boxed]
     async fn ask_erased(&self, timeouts: Timeouts, call: &AnyCall<'_>) -> Result<AnyAnswer, PublicError> {
-        let deadline = Instant::now() + timeouts.total;
+        let begun = Instant::now();
         loop {
             let mut tried: Vec<String> = Vec::new();
             let mut is_unreachable = true;
             let mut todo = self.addresses();
             todo.reverse();
+            // Even a leader that is close has to reach the other controllers. It may also have to be found first.
+            let travel = todo.iter().map(|address| travel_time(&*self.dialer, address)).max().unwrap_or_default();
+            let deadline = begun + timeouts.total + 2 * travel;
             while let Some(address) = todo.pop() {
                 let left = deadline.saturating_duration_since(Instant::now());
-                let attempt = left.min(timeouts.attempt);
+                let attempt = left.min(timeouts.attempt + travel);
                 let answer = tokio::time::timeout(attempt, call(self.stub(&address)?)).await;
                 is_unreachable &= matches!(&answer, Ok(Err(status)) if never_sent(status));
                 let error = match answer {
@@ -260,7 +274,7 @@ impl ControlClient {
             let mut stream = self.watch(address, 0).await.ok()?;
             decode_map(&stream.message().await.ok()??.map).ok()
         };
-        tokio::time::timeout(Duration::from_millis(CALL_TIMEOUT_MS), fetch).await.ok().flatten()
+        self.limited(address, Box::pin(fetch)).await.ok().flatten()
     }
 
     /// Watches the cluster map through the controller at one address.
@@ -275,10 +289,9 @@ impl ControlClient {
             incarnation: self.incarnation.clone(),
             known_version,
         };
-        let limit = Duration::from_millis(CALL_TIMEOUT_MS);
-        match tokio::time::timeout(limit, client.watch_map(request)).await {
+        match self.limited(address, Box::pin(client.watch_map(request))).await {
             Ok(answer) => Ok(answer.map_err(|status| PublicError::from(&status))?.into_inner()),
-            Err(_) => Err(unavailable(format!("{address}: no response within {} ms", limit.as_millis()))),
+            Err(limit) => Err(unavailable(format!("{address}: no response within {} ms", limit.as_millis()))),
         }
     }
 }

@@ -238,6 +238,7 @@ impl Link {
                 .into_iter()
                 .map(|(peer, fault)| (peer, to_wire(fault).into()))
                 .collect(),
+            dial_failures: self.client.dial_failures(map).collect(),
             incidents: incidents.map(|one| Incident { what: one.what, next: one.next }).collect(),
             groups: groups.all().iter().map(|group| report(group, reports.remove(&group.id()))).collect(),
             ..heartbeat

@@ -5,7 +5,7 @@
 use crate::absentees::Recall;
 use crate::controller::Controller;
 use crate::limits::{CALL_TIMEOUT_MS, RECALL_INTERVAL_MS};
-use crate::peers::Dialer;
+use crate::peers::{Dialer, within};
 use phoenixmldb_proto::internal::RecallResponse;
 use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
 use std::time::Duration;
@@ -28,5 +28,6 @@ async fn send(dialer: &dyn Dialer, recall: &Recall) -> Option<RecallResponse> {
     // carries nothing that a greeting does not tell any caller, and it admits nobody.
     let mut client = ControlServiceClient::new(dialer.plain_channel(&recall.address).ok()?);
     let limit = Duration::from_millis(CALL_TIMEOUT_MS);
-    Some(tokio::time::timeout(limit, client.recall(recall.request.clone())).await.ok()?.ok()?.into_inner())
+    let answer = within(dialer, &recall.address, limit, Box::pin(client.recall(recall.request.clone()))).await;
+    Some(answer.ok()?.ok()?.into_inner())
 }

@@ -53,8 +53,7 @@ impl ControlClient {
     pub async fn survey(&self, address: &str) -> Option<SurveyResponse> {
         let (cluster_id, incarnation) = self.cluster();
         let mut member = self.stub(address).ok()?;
-        let answer =
-            timeout(Duration::from_millis(CALL_TIMEOUT_MS), member.survey(SurveyRequest { cluster_id, incarnation }));
+        let answer = self.limited(address, Box::pin(member.survey(SurveyRequest { cluster_id, incarnation })));
         Some(answer.await.ok()?.ok()?.into_inner())
     }
 

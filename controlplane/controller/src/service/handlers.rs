@@ -165,6 +165,7 @@ impl ControlService for ControlRpc {
             isolated_ms: request.isolated_ms,
             link_faults: known_faults(request.link_faults),
             missed_peers: known_faults(request.missed_peers),
+            dial_failures: request.dial_failures.into_iter().map(|(peer, failure)| (RaftId(peer), failure)).collect(),
             incidents: request.incidents,
             backups: request.backups.into_iter().flat_map(phoenixmldb_proto::v1::BackupReport::decode).collect(),
             corruption: request.corruption,

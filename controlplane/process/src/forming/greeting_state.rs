@@ -40,7 +40,11 @@ impl GreetingState {
         }
         let mut recalls = self.recalls.lock();
         recalls.latest = recalled;
-        RecallResponse { has_lost_identity: true, needs_join: needs_token || recalls.needs_join }
+        RecallResponse {
+            has_lost_identity: true,
+            needs_join: needs_token || recalls.needs_join,
+            ..RecallResponse::default()
+        }
     }
 
     /// Returns the recall that has arrived since the last call, for a node that knows of no cluster.

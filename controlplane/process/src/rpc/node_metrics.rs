@@ -11,7 +11,6 @@ use phoenixmldb_proto::internal::{ScrapeRequest, ScrapeResponse, ScrapedSetting}
 use phoenixmldb_raft::peer_connection::connect;
 use phoenixmldb_state::settings::shown;
 use phoenixmldb_types::{ClusterMap, Code, RaftId, exposition};
-use std::error::Error;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tonic::transport::Endpoint;
@@ -67,12 +66,6 @@ impl MetricsService for MetricsRpc {
     }
 }
 
-/// The innermost cause of an error, such as "Connection refused".
-fn root_cause(error: &(dyn Error + 'static)) -> String {
-    let causes = std::iter::successors(Some(error), |error| (*error).source());
-    causes.last().map(ToString::to_string).unwrap_or_default()
-}
-
 /// Cluster settings can have changed since the node started, so their values are taken from the map.
 fn with_cluster_settings(scraped: ScrapeResponse, map: &ClusterMap) -> GetNodeMetricsResponse {
     let current = shown(&map.settings);
@@ -96,7 +89,7 @@ pub(super) async fn fetch(map: &ClusterMap, name: &str) -> Result<GetNodeMetrics
     let scrape = async {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| failed(Code::Refused, &error.to_string()))?;
-        let channel = connect(&endpoint).await.map_err(|error| failed(Code::Refused, &root_cause(&error)))?;
+        let channel = connect(&endpoint).await.map_err(|error| failed(Code::Refused, &error))?;
         let mut client = MetricsServiceClient::new(channel).max_decoding_message_size(PAGE_BYTES_MAX);
         match client.scrape(ScrapeRequest { raft_id: node.raft_id.0 }).await {
             Ok(answer) => Ok(with_cluster_settings(answer.into_inner(), map)),

@@ -5,6 +5,7 @@
 //!  greet the new address of the node, and the one in the cluster map
 //!    ├─ another process answers with this identity ─────────────────► refused: the node ends
 //!    ├─ the old address hangs, and has lately sent heartbeats ──────► the node tries again
+//!    ├─ the first connection to the new address is still opening ───► the node tries again
 //!    ├─ another node answers at the new address, or none ───────────► refused: the node waits for its operator
 //!    └─ the node itself answers, and its earlier process is gone ───► accepted
 //! ```
@@ -15,13 +16,15 @@
 use super::identities::NodeIdentity;
 use crate::error::StartError;
 use crate::forming::greeting::hello_to_wire;
-use crate::greet::{Unanswered, hello};
+use crate::greet::{Unanswered, hello_within};
 use crate::limits::REACH_BACK_MS_MAX;
 use phoenixmldb_controller::Controller;
 use phoenixmldb_controller::link::RUNS_AT;
+use phoenixmldb_controller::peers::{TcpDialer, failure_to_wire};
 use phoenixmldb_controller::service::{CertificateAuthority, Identities};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::{Greeting, NodeDescription, RecallRequest, RecallResponse};
+use phoenixmldb_raft::peer_connection::dialer;
 use phoenixmldb_state::{Command, Level};
 use phoenixmldb_types::{Code, RaftId};
 use std::time::Duration;
@@ -79,15 +82,13 @@ fn check(
 }
 
 async fn who_is_at(address: &str, greeting: Greeting) -> Occupant {
-    let limit = Duration::from_millis(REACH_BACK_MS_MAX);
-    match tokio::time::timeout(limit, hello(address, greeting)).await {
-        Ok(Ok(answer)) => {
+    match hello_within(&TcpDialer::default(), address, greeting, REACH_BACK_MS_MAX).await {
+        Ok(answer) => {
             let sender = answer.sender.unwrap_or_default();
             Occupant::Process { name: sender.name, raft_id: sender.raft_id, boot_id: sender.boot_id }
         }
-        Ok(Err(Unanswered { is_reachable: false, error })) => Occupant::Nobody(error.message),
-        Ok(Err(Unanswered { is_reachable: true, error })) => Occupant::NoAnswer(error.message),
-        Err(_) => Occupant::NoAnswer(format!("no response within {} ms", limit.as_millis())),
+        Err(Unanswered { is_reachable: false, error }) => Occupant::Nobody(error.message),
+        Err(Unanswered { is_reachable: true, error }) => Occupant::NoAnswer(error.message),
     }
 }
 
@@ -106,7 +107,11 @@ impl Identities for NodeIdentity {
     }
 
     fn recall(&self, request: RecallRequest) -> RecallResponse {
-        self.own.recall(request)
+        // The call is not authenticated, so it learns only the step.
+        let is_running = self.own.lock().member.raft_id.0 == request.raft_id;
+        let failure = dialer().failure(&request.leader_address).filter(|_| is_running);
+        let failed_step = failure.map(failure_to_wire).unwrap_or_default().step;
+        RecallResponse { is_running, failed_step, ..self.own.recall(request) }
     }
 
     fn authority(&self) -> Result<&dyn CertificateAuthority, PublicError> {
@@ -150,6 +155,11 @@ impl Identities for NodeIdentity {
             Err(Obstacle::Unreachable(_)) if has_known_address => Ok(()),
             Err(Obstacle::MayStillRun) => {
                 let message = format!("{} was recently seen at its previous address", node.name);
+                Err(PublicError::new(Code::ControlUnavailable, message).into())
+            }
+            Err(Obstacle::Unreachable(_)) if dialer().is_opening(&node.peer_address) => {
+                tokio::time::sleep_until(begun + Duration::from_millis(REACH_BACK_MS_MAX)).await;
+                let message = format!("{} is still connecting to {}", own.member.name, node.peer_address);
                 Err(PublicError::new(Code::ControlUnavailable, message).into())
             }
             Err(Obstacle::Unreachable(why)) => {

@@ -2,16 +2,18 @@
 
 use super::member_hosts::{MemberHosts, look_up};
 use super::signer::host;
-use crate::limits::{CALLER_LOOKUP_MS_MAX, JOIN_LOOKUPS_MAX};
+use crate::limits::{JOIN_LOOKUP_KEPT_MS, JOIN_LOOKUPS_MAX, MEMBER_LOOKUP_MS_MAX};
 use futures::future::join_all;
+use parking_lot::Mutex;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::intent::token_steps;
 use phoenixmldb_types::{Code, MapNode, NodeName, is_near};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 /// A name with this many numbers is likely to spell an address, as `ip-10-0-0-7` does. Cloud providers give every host
 /// such a name, so it says nothing about what the operator wants.
@@ -45,16 +47,26 @@ fn expected_hosts(state: &ClusterState, node: &str) -> BTreeSet<String> {
 
 async fn resolves_to(hosts: BTreeSet<String>, address: IpAddr) -> bool {
     static LOOKUPS: Semaphore = Semaphore::const_new(JOIN_LOOKUPS_MAX);
+    // A joining node gives up its call before a slow name server answers, and finds the match here when it calls again.
+    static MATCHES: Mutex<BTreeMap<(IpAddr, BTreeSet<String>), Instant>> = Mutex::new(BTreeMap::new());
+    MATCHES.lock().retain(|_, found| found.elapsed() < Duration::from_millis(JOIN_LOOKUP_KEPT_MS));
+    if MATCHES.lock().contains_key(&(address, hosts.clone())) {
+        return true;
+    }
     let found = async {
         let Ok(permit) = LOOKUPS.acquire().await else { return false };
         // A lookup cannot be canceled, so a task holds the permit until it has ended.
         let lookups = tokio::spawn(async move {
             let _permit = permit;
-            join_all(hosts.iter().map(|host| look_up(host))).await.concat()
+            let is_match = join_all(hosts.iter().map(|host| look_up(host))).await.concat().contains(&address);
+            if is_match {
+                MATCHES.lock().insert((address, hosts), Instant::now());
+            }
+            is_match
         });
-        lookups.await.is_ok_and(|addresses| addresses.contains(&address))
+        lookups.await.unwrap_or(false)
     };
-    tokio::time::timeout(Duration::from_millis(CALLER_LOOKUP_MS_MAX), found).await.unwrap_or(false)
+    tokio::time::timeout(Duration::from_millis(MEMBER_LOOKUP_MS_MAX), found).await.unwrap_or(false)
 }
 
 fn needs_token(node: &str, why: &str, peer: &str) -> PublicError {

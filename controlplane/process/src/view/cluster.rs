@@ -2,7 +2,7 @@
 
 use super::cluster_log::{ClusterLog, Line};
 use super::without_leader::mark_silent_nodes;
-use crate::greet::hello;
+use crate::greet::hello_within;
 use crate::limits::{
     GREETED_NODES_MAX, GREETING_TIMEOUT_MS, PARTIAL_VIEWS_MAX, VIEW_AGE_MS_MAX, VIEW_REFRESH_MS, WATCH_INTERVAL_MS_MIN,
 };
@@ -10,10 +10,11 @@ use parking_lot::Mutex;
 use phoenixmldb_controller::cluster_view::settings_view;
 use phoenixmldb_controller::limits::CALL_TIMEOUT_MS;
 use phoenixmldb_controller::link::ControlClient;
-use phoenixmldb_controller::problems::lost_logs;
+use phoenixmldb_controller::peers::TcpDialer;
+use phoenixmldb_controller::problems::{failed_dial, lost_logs};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{ClusterSnapshot, Event, NodeView, Problem, Topology, TopologyNode, TopologyShard};
-use phoenixmldb_proto::internal::Greeting;
+use phoenixmldb_proto::internal::{DialStep, Greeting};
 use phoenixmldb_proto::states::{ControlRole, NodeStatus};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::shard_map::Shard;
@@ -103,6 +104,7 @@ impl View {
                 let silent_nodes = self.silent_nodes(&cluster).await;
                 mark_silent_nodes(&mut cluster, self.own.as_str(), &silent_nodes);
                 self.ask_controllers(&mut cluster, &silent_nodes).await;
+                cluster.problems.extend(self.unresolved_member());
                 cluster
             }
         };
@@ -180,6 +182,14 @@ impl View {
         cluster.problems.extend(lost_logs(voters().count(), &lost));
     }
 
+    /// A member whose name this node cannot resolve. It would otherwise appear to have stopped.
+    fn unresolved_member(&self) -> Option<Problem> {
+        let map = self.map.borrow().clone()?;
+        let (peer, failure) = self.client.dial_failures(Some(&map)).find(|(_, one)| one.step() == DialStep::Lookup)?;
+        let peer = map.nodes.iter().find(|node| node.raft_id.0 == peer)?;
+        Some(failed_dial("warn", self.own.as_str(), peer.name.as_str(), &failure))
+    }
+
     /// The names of nodes that do not answer this one.
     async fn silent_nodes(&self, cluster: &ClusterSnapshot) -> BTreeSet<String> {
         let (cluster_id, incarnation) = (cluster.cluster_id.clone(), cluster.incarnation.clone());
@@ -189,9 +199,9 @@ impl View {
         let greeted = others.take(GREETED_NODES_MAX).map(|node| {
             let greeting = greeting.clone();
             async move {
-                let limit = Duration::from_millis(GREETING_TIMEOUT_MS);
-                let answer = tokio::time::timeout(limit, hello(&node.peer_address, greeting)).await;
-                let who = answer.ok().and_then(Result::ok).and_then(|answer| answer.sender);
+                let answer =
+                    hello_within(&TcpDialer::default(), &node.peer_address, greeting, GREETING_TIMEOUT_MS).await;
+                let who = answer.ok().and_then(|answer| answer.sender);
                 // A server that was started on an empty disk does not bring the member back.
                 let has_disk = |id: u64| node.raft_id.is_empty() || node.raft_id == RaftId(id).to_string();
                 let is_there = who.is_some_and(|who| who.name == node.name && has_disk(who.raft_id));
@@ -301,7 +311,6 @@ mod tests {
     use super::*;
     use phoenixmldb_controller::link::ClientConfig;
     use phoenixmldb_controller::membership::Membership;
-    use phoenixmldb_controller::peers::TcpDialer;
     use phoenixmldb_types::{CallId, ClusterId, RaftId};
 
     fn view_without_controllers() -> View {

@@ -36,7 +36,7 @@ impl LeaderStream {
     async fn open(map: &ClusterMap, own: String, leader: &MapNode, shard: ShardId) -> Result<Self, String> {
         let endpoint = Endpoint::from_shared(format!("http://{}", leader.peer_address));
         let endpoint = endpoint.map_err(|error| error.to_string())?;
-        let channel = connect(&endpoint).await.map_err(|error| error.to_string())?;
+        let channel = connect(&endpoint).await?;
         let context = RequestContext {
             cluster_id: map.cluster_id.to_string(),
             incarnation: map.incarnation.clone(),

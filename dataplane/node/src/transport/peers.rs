@@ -23,9 +23,9 @@ use phoenixmldb_proto::internal::shard_response::Answer;
 use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
 use phoenixmldb_proto::internal::{self, FragmentsStart, ShardRequest};
 use phoenixmldb_protocol::transport::{FragmentStart, TransportError};
-use phoenixmldb_raft::encryption;
+use phoenixmldb_raft::dialer::{Security, Stamp};
 use phoenixmldb_raft::peer_channel::PeerChannel;
-use phoenixmldb_raft::peer_connection::{REQUESTS_AGENT, connect_lazily};
+use phoenixmldb_raft::peer_connection::{REQUESTS_AGENT, connect_lazily, dialer};
 use phoenixmldb_types::{ClusterMap, Feature};
 use prost::Message;
 use std::collections::BTreeMap;
@@ -64,8 +64,8 @@ pub struct Peers {
 
 /// The connections to one node.
 pub(super) struct Peer {
-    /// The generation of encryption that they are opened in.
-    encryption: u64,
+    /// `None` on a network other than TCP.
+    stamp: Option<Stamp>,
     knows_streams: bool,
     address: String,
     endpoint: Endpoint,
@@ -92,19 +92,19 @@ impl Peers {
     pub(super) fn at(&self, address: &str) -> Result<Arc<Peer>, TransportError> {
         let has_streams = |map: &Arc<ClusterMap>| map.supports(Feature::PeerStreams);
         let knows_streams = self.map.as_ref().is_some_and(|map| map.borrow().as_ref().is_some_and(has_streams));
-        let encryption = *encryption::generation().borrow();
         let mut peers = self.by_address.lock();
         // Older connections end with the calls that are under way on them.
-        let is_current = |peer: &&Arc<Peer>| peer.encryption == encryption && peer.knows_streams == knows_streams;
+        let is_current = |peer: &&Arc<Peer>| {
+            peer.knows_streams == knows_streams && peer.stamp.as_ref().is_none_or(|stamp| dialer().is_current(stamp))
+        };
         if let Some(peer) = peers.get(address).filter(is_current) {
             return Ok(peer.clone());
         }
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| TransportError::Unreachable(format!("{address}: {error}")))?
-            .tcp_nodelay(true)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
         let peer = Arc::new(Peer {
-            encryption,
+            stamp: self.dial.is_none().then(|| dialer().stamp(address)),
             knows_streams,
             address: address.to_owned(),
             endpoint,
@@ -149,11 +149,12 @@ with_calls!(methods);
 
 impl Peer {
     fn connect(&self, lane: Lane, endpoint: Endpoint) -> PeerChannel {
-        match (&self.dial, lane) {
-            (Some(dial), _) => dial(&self.address),
-            (None, Lane::Urgent) => connect_lazily(&endpoint).into(),
-            (None, _) => connect_lazily(&endpoint.user_agent(REQUESTS_AGENT).expect("a valid header value")).into(),
-        }
+        let endpoint = match (&self.dial, lane) {
+            (Some(dial), _) => return dial(&self.address),
+            (None, Lane::Urgent) => endpoint,
+            (None, _) => endpoint.user_agent(REQUESTS_AGENT).expect("a valid header value"),
+        };
+        connect_lazily(&endpoint, Security::ByRule).into()
     }
 
     /// For calls of their own. The connection is pinged while it has any.

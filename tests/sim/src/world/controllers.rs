@@ -119,7 +119,7 @@ impl Identities for SimIdentities {
     }
 
     fn recall(&self, request: RecallRequest) -> RecallResponse {
-        RecallResponse { has_lost_identity: request.raft_id != self.disk, needs_join: false }
+        RecallResponse { has_lost_identity: request.raft_id != self.disk, ..RecallResponse::default() }
     }
 
     async fn check_registration(&self, _: &Controller, _: &NodeDescription) -> Result<(), Status> {

@@ -9,10 +9,12 @@ use super::{Running, World};
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
 use http_body_util::{BodyExt, BodyStream, Full, StreamBody};
-use phoenixmldb_controller::limits::{CALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS};
+use phoenixmldb_controller::limits::CALL_TIMEOUT_MS;
 use phoenixmldb_controller::peers::{Dialer, PeerChannel};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_raft::testing::SimNetwork;
+use phoenixmldb_raft::dialer::DialError;
+use phoenixmldb_raft::limits::CONNECT_WAIT_MS;
+use phoenixmldb_raft::testing::{Purpose, SimNetwork};
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -45,11 +47,20 @@ pub(super) struct SimDialer {
 
 impl Dialer for SimDialer {
     fn channel(&self, address: &str) -> Result<PeerChannel, PublicError> {
-        Ok(self.connect(address, CONNECT_TIMEOUT_MS))
+        Ok(self.connect(address, Purpose::Control))
     }
 
     fn plain_channel(&self, address: &str) -> Result<PeerChannel, PublicError> {
         self.channel(address)
+    }
+
+    fn round_trip(&self, address: &str) -> Duration {
+        let round_trip = |route: Route| route.network.connections.round_trip(route.client, route.server);
+        self.route(address).map(round_trip).unwrap_or_default()
+    }
+
+    fn failure(&self, address: &str) -> Option<DialError> {
+        self.route(address).and_then(|route| route.network.connections.failure(route.client, route.server))
     }
 }
 
@@ -139,7 +150,18 @@ pub(super) fn deliver(body: Body, route: Option<Route>, server_ended: watch::Rec
 }
 
 impl SimDialer {
-    pub(super) fn connect(&self, address: &str, timeout_ms: u64) -> PeerChannel {
+    fn route(&self, address: &str) -> Option<Route> {
+        let world = self.world.upgrade()?;
+        let server = world.nodes[world.place_of_address(address)?].id;
+        match self.caller {
+            Caller::Process { id, .. } if id != server => {
+                Some(Route { network: world.network.clone(), client: id, server })
+            }
+            Caller::Process { .. } | Caller::Operator => None,
+        }
+    }
+
+    pub(super) fn connect(&self, address: &str, purpose: Purpose) -> PeerChannel {
         let dialer = self.clone();
         let address = address.to_owned();
         PeerChannel::new(move |request| {
@@ -147,22 +169,22 @@ impl SimDialer {
                 *world.opened_calls.lock().entry(request.uri().path().to_owned()).or_default() += 1;
             }
             if is_stream(&request) {
-                return futures::future::ready(dialer.open_stream(&address, timeout_ms, request)).boxed();
+                return futures::future::ready(dialer.open_stream(&address, purpose, request)).boxed();
             }
             // This request stays open for as long as its response.
             let requests = if request.uri().path().ends_with("/Fragments") { Requests::Several } else { Requests::One };
-            dialer.clone().call(address.clone(), timeout_ms, request, requests).boxed()
+            dialer.clone().call(address.clone(), purpose, request, requests).boxed()
         })
     }
 
-    fn open_stream(&self, address: &str, connect_ms: u64, request: Request<Body>) -> Result<Response<Body>, Status> {
+    fn open_stream(&self, address: &str, purpose: Purpose, request: Request<Body>) -> Result<Response<Body>, Status> {
         let world = self.world.upgrade().ok_or_else(refused)?;
         let server = world.place_of_address(address).and_then(|at| world.running(at)).ok_or_else(refused)?;
         let (head, frames) = request.into_parts();
         let dialer = self.clone();
         let address = address.to_owned();
         let carrier = move |body, requests| {
-            dialer.clone().call(address.clone(), connect_ms, Request::from_parts(head.clone(), body), requests).boxed()
+            dialer.clone().call(address.clone(), purpose, Request::from_parts(head.clone(), body), requests).boxed()
         };
         Ok(peer_stream::split(frames, Box::new(carrier), server.has_ended.subscribe()))
     }
@@ -170,20 +192,17 @@ impl SimDialer {
     async fn call(
         self,
         address: String,
-        connect_ms: u64,
+        purpose: Purpose,
         request: Request<Body>,
         requests: Requests,
     ) -> Result<Response<Body>, Status> {
         let world = self.world.upgrade().ok_or_else(refused)?;
         let at = world.place_of_address(&address).ok_or_else(refused)?;
         let server = world.nodes[at].id;
-        let route = match &self.caller {
-            Caller::Process { has_ended, .. } if *has_ended.borrow() => return Err(refused()),
-            Caller::Process { id, .. } if *id != server => {
-                Some(Route { network: world.network.clone(), client: *id, server })
-            }
-            Caller::Process { .. } | Caller::Operator => None,
-        };
+        if matches!(&self.caller, Caller::Process { has_ended, .. } if *has_ended.borrow()) {
+            return Err(refused());
+        }
+        let route = self.route(&address);
         let (head, body) = request.into_parts();
         world.shard_calls.fetch_add(u64::from(head.uri.path().contains("ShardService")), Ordering::Relaxed);
         // A duplicate stands for a retry, and forwarded calls are sent only once.
@@ -196,7 +215,9 @@ impl SimDialer {
             (replay(recorded.clone()), Some(recorded))
         };
         if let Some(Route { network, client, .. }) = &route {
-            timeout(Duration::from_millis(connect_ms), network.connect(server)).await.map_err(|_| refused())?;
+            timeout(Duration::from_millis(CONNECT_WAIT_MS), network.connect(server)).await.map_err(|_| refused())?;
+            let opened = network.connections.open(*client, server, purpose).await;
+            opened.map_err(|error| Status::from_error(Box::new(tonic::ConnectError(Box::new(error)))))?;
             network.fit([*client, server], recorded.as_ref().map_or(0, |recorded| recorded.body().len())).await;
             let arrives = network.arrives(*client, server).await;
             let again = || network.again().filter(|_| may_be_retried);

@@ -9,10 +9,10 @@ use super::peer_port::{Caller, SimDialer};
 use super::{Running, World, client_port};
 use phoenixmldb_controller::link::{follow_settings, tuning};
 use phoenixmldb_node::data_node::Internals;
-use phoenixmldb_node::limits::CONNECT_TIMEOUT_MS;
 use phoenixmldb_node::transport::Peers;
 use phoenixmldb_node::{ControlPlane, DataNode, DataNodeConfig, Environment};
 use phoenixmldb_raft::testing::Dice;
+use phoenixmldb_raft::testing::Purpose;
 use phoenixmldb_raft::{ClusterClock, Groups, GroupsConfig, watch_links};
 use phoenixmldb_runtime::sizing::{Machine, Sizing};
 use phoenixmldb_types::clock::Clock;
@@ -186,7 +186,7 @@ impl World {
         Environment {
             engine: Arc::new(engine),
             block_cache: None,
-            peers: Peers::over(move |address| dialer.connect(address, CONNECT_TIMEOUT_MS)),
+            peers: Peers::over(move |address| dialer.connect(address, Purpose::Shards)),
             wrap_oracle: Box::new(move |search| Arc::new(CheckedClock { world, search })),
             sizing: Sizing::of(Machine { cores: 2, memory_bytes: 16 << 30 }, &Default::default()),
             history_ms: self.config.history_ms,

@@ -1,6 +1,7 @@
 //! Networks that fail between some nodes only, or in one direction only. The timestamp oracle is on the nodes 2 to 4.
 
 use crate::{LIMIT, coordinator, eventually, put, shard_of, with_cluster};
+use phoenixmldb_raft::testing::Setup;
 use phoenixmldb_sim::world::{CONTAINER, World};
 use phoenixmldb_types::{GroupId, ShardId};
 use std::future::ready;
@@ -42,6 +43,35 @@ fn a_shard_whose_leader_cannot_reach_the_oracles_leader_takes_writes() {
         world.network.cut(oracle, 1);
         let longest = longest_write(&world, &name).await;
         assert!(longest < Duration::from_millis(500), "{longest:?}");
+    });
+}
+
+#[test]
+fn a_cluster_restarts_with_slow_lookups_and_handshakes() {
+    with_cluster(|world| async move {
+        let name = settle(&world).await;
+        let setup = Setup { lookup_ms: 2_000, lookups_fail: false, connect_ms: 600, handshake_ms: 600 };
+        for at in 0..world.nodes.len() {
+            world.network.connections.set_setup(world.nodes[at].id, setup);
+            world.crash(at).await;
+        }
+        for at in 0..world.nodes.len() {
+            world.boot(at).await;
+        }
+        let outside = coordinator(&world, 5);
+        eventually(|| async { outside.put_document(put(CONTAINER, &name, "<b/>", true), LIMIT).await.ok() }).await;
+    });
+}
+
+#[test]
+fn running_nodes_reconnect_while_the_name_server_is_down() {
+    with_cluster(|world| async move {
+        let name = settle(&world).await;
+        for node in &world.nodes {
+            world.network.connections.set_setup(node.id, Setup { lookups_fail: true, ..Setup::default() });
+            world.network.connections.close(node.id);
+        }
+        coordinator(&world, 5).put_document(put(CONTAINER, &name, "<b/>", true), LIMIT).await.unwrap();
     });
 }
 
