@@ -466,6 +466,9 @@ pub const BACKGROUND_BATCH_BYTES_MIN: usize = 64 << 10;
 /// Time after which a stale read asks the next replica as well, in milliseconds: a connection and a read.
 pub const STALE_HEDGE_MS: u64 = 600;
 
+/// Wait of a stale read for a node that is known to be down, in milliseconds: enough for a nearby one that has just returned.
+pub const DOWN_NODE_WAIT_MS: u64 = 30;
+
 /// Most attempts at repairing one name of a directory, in transactions: one for each duplicate, and some for conflicts.
 pub const NAME_REPAIRS_MAX: usize = 16;
 

@@ -2,7 +2,7 @@
 //!
 //! Probes carry no documents and do not share a connection with them, so a congested node is not mistaken for a lost one.
 
-use crate::limits::{CUT_OFF_PROBE_REUSE_FACTOR_MAX, LEADER_PROBE_MS_MAX, PING_MS_MAX};
+use crate::limits::{CUT_OFF_PROBE_REUSE_FACTOR_MAX, DOWN_NODE_WAIT_MS, LEADER_PROBE_MS_MAX, PING_MS_MAX};
 use crate::shards::router::Router;
 use async_trait::async_trait;
 use futures::StreamExt;
@@ -53,6 +53,18 @@ impl Prober for Arc<dyn ShardTransport> {
         let answer = ShardTransport::transaction(&**self, node, shard, no_transaction, limit).await;
         matches!(answer, Ok(_) | Err(TransportError::Sealed { .. } | TransportError::Opening))
     }
+}
+
+/// A node that is known to be down may just have returned, so it is asked, but hardly waited for.
+pub(crate) async fn unless_down<T>(
+    is_down: bool,
+    answer: impl Future<Output = Result<T, TransportError>>,
+) -> Result<T, TransportError> {
+    if !is_down {
+        return answer.await;
+    }
+    let answer = tokio::time::timeout(Duration::from_millis(DOWN_NODE_WAIT_MS), answer).await;
+    answer.unwrap_or_else(|_| Err(TransportError::Lost("the node is down".to_owned())))
 }
 
 /// The node that confirms that it leads the shard, if any does.

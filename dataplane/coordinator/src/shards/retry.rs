@@ -17,7 +17,7 @@
 //! shard's nodes are pinged first. If a majority is silent, the write is not sent to them, and its rejection is definite.
 
 use crate::limits::{LEADER_POLL_MS, LEADER_POLL_MS_MAX, OPENING_POLL_MS, SILENT_LEADER_MS, STALE_HEDGE_MS};
-use crate::shards::probes::{Prober, find_leader, silent_majority};
+use crate::shards::probes::{Prober, find_leader, silent_majority, unless_down};
 use crate::shards::router::Router;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
@@ -369,7 +369,7 @@ fn may_still_happen(shard: ShardId, round: &Round) -> CoordinatorError {
 
 /// Asks the replicas of a shard, the one on this node first, until one serves a stale read. Asks each replica once,
 /// unless the shard is about to be opened: waiting would not help otherwise, because a stale read needs no leader. A replica
-/// that is slow is not given up; the next one is asked as well.
+/// that is slow is not given up; the next one is asked as well. Nodes that are known to be down come last, and get only a moment.
 pub(crate) async fn ask_any<T, F, Fut>(
     router: &Router,
     shard: ShardId,
@@ -383,7 +383,7 @@ where
     let started = Instant::now();
     loop {
         let mut nodes = if router.is_retired(shard) { Vec::new() } else { router.candidates(shard) };
-        nodes.sort_by_key(|node| node.name != *router.own());
+        nodes.sort_by_key(|node| (node.name != *router.own(), router.is_down(&node.name)));
         let mut round = Round::default();
         let mut is_opening = false;
         let mut untried = nodes.into_iter();
@@ -397,7 +397,7 @@ where
             if let Some(node) = untried.next() {
                 let name = node.name.clone();
                 pending.push(name.clone());
-                asked.push(ask(node, left).map(move |answer| (name, answer)));
+                asked.push(unless_down(router.is_down(&name), ask(node, left)).map(move |answer| (name, answer)));
             }
             let hedge = Duration::from_millis(STALE_HEDGE_MS);
             let Ok(Some((name, answer))) = tokio::time::timeout(hedge, asked.next()).await else { continue };
@@ -553,6 +553,22 @@ mod tests {
             ask_any(&router, ShardId(0), started + MINUTE, ask).await.unwrap();
             assert_eq!(started.elapsed(), Duration::from_millis(expected_ms));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stale_read_fails_quickly_if_all_other_replicas_are_down() {
+        let router = router(3);
+        router.set_down(["node2", "node3"].map(|name| NodeName::parse(name).unwrap()).into());
+        let ask = |node: MapNode, _| async move {
+            if node.name.as_str() == "node1" {
+                Err::<(), _>(TransportError::NoReplica)
+            } else {
+                std::future::pending().await
+            }
+        };
+        let started = Instant::now();
+        ask_any(&router, ShardId(0), started + MINUTE, ask).await.unwrap_err();
+        assert_eq!(started.elapsed(), Duration::from_millis(2 * crate::limits::DOWN_NODE_WAIT_MS));
     }
 
     #[tokio::test(start_paused = true)]

@@ -27,6 +27,8 @@ pub struct Router {
     quorum_losses: Mutex<HashMap<ShardId, QuorumLoss>>,
     /// When each node was last overtaken by another replica that was asked later.
     silences: Mutex<HashMap<NodeName, Instant>>,
+    /// The nodes that neither answer probes nor send heartbeats.
+    down: Mutex<BTreeSet<NodeName>>,
     leader_probe: SharedProbe<Option<NodeName>>,
     majority_probe: SharedProbe<Option<BTreeSet<NodeName>>>,
     /// The state of [`Router::jitter`].
@@ -66,6 +68,7 @@ impl Router {
             sealed: Mutex::default(),
             quorum_losses: Mutex::default(),
             silences: Mutex::default(),
+            down: Mutex::default(),
             leader_probe: SharedProbe::default(),
             majority_probe: SharedProbe::default(),
             jitter: AtomicU64::new(seed),
@@ -264,6 +267,15 @@ impl Router {
             self.leaders.lock().retain(|_, leader| leader.name != *node);
             self.silences.lock().insert(node.clone(), Instant::now());
         }
+    }
+
+    /// Replaces the set of nodes that are known to be down.
+    pub fn set_down(&self, nodes: BTreeSet<NodeName>) {
+        *self.down.lock() = nodes;
+    }
+
+    pub(crate) fn is_down(&self, node: &NodeName) -> bool {
+        self.down.lock().contains(node)
     }
 
     /// Remembers what a replica said about the shard's leader; `None`: nobody is known to lead.

@@ -73,6 +73,8 @@ impl Replicas {
         for node in map.nodes.iter().filter(|node| avoided.contains(&node.raft_id.0)) {
             coordinator.router().record_silence(&node.name);
         }
+        let is_down = |node: &&MapNode| !self.groups.answers_probes(node.raft_id.0) && !self.hears(&node.name);
+        coordinator.router().set_down(map.nodes.iter().filter(is_down).map(|node| node.name.clone()).collect());
     }
 
     pub(crate) fn is_link_broken(&self, node: &MapNode) -> bool {
