@@ -28,14 +28,14 @@ struct Finding {
 struct State {
     reason: Option<String>,
     is_stored: bool,
-    /// The control leader has received it.
-    is_reported: bool,
 }
 
 /// The first corruption that was found in a data directory.
 pub struct Corruption {
     dir: Arc<DataDir>,
     state: Mutex<State>,
+    /// The control leader has received the finding. It has a lock of its own, because `state` is held while the disk is written.
+    is_reported: Mutex<bool>,
     reported: Condvar,
 }
 
@@ -53,8 +53,8 @@ impl Corruption {
         if let Some(reason) = &reason {
             tracing::error!("this node has found corrupt data before: {reason}; {UNLESS_REPAIRED}, {REPLACE_DATA}");
         }
-        let state = State { is_stored: reason.is_some(), reason, is_reported: false };
-        Self { dir, state: Mutex::new(state), reported: Condvar::new() }
+        let state = State { is_stored: reason.is_some(), reason };
+        Self { dir, state: Mutex::new(state), is_reported: Mutex::new(false), reported: Condvar::new() }
     }
 
     /// Records a finding, unless there is an earlier one.
@@ -81,7 +81,7 @@ impl Corruption {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 tracing::warn!(%error, "cannot remove {CORRUPTION_FILE} after a repair; stop the node and delete it");
             }
-            Ok(()) | Err(_) => *state = State::default(),
+            Ok(()) | Err(_) => (*state, *self.is_reported.lock()) = (State::default(), false),
         }
     }
 
@@ -99,14 +99,14 @@ impl Corruption {
     }
 
     pub(crate) fn set_reported(&self) {
-        self.state.lock().is_reported = true;
+        *self.is_reported.lock() = true;
         self.reported.notify_all();
     }
 
     /// Blocks until a heartbeat has delivered the finding, or for [`CORRUPTION_REPORT_MS_MAX`].
     pub(crate) fn wait_until_reported(&self) {
         let limit = Duration::from_millis(CORRUPTION_REPORT_MS_MAX);
-        self.reported.wait_while_for(&mut self.state.lock(), |state| !state.is_reported, limit);
+        self.reported.wait_while_for(&mut self.is_reported.lock(), |is_reported| !*is_reported, limit);
     }
 }
 

@@ -26,6 +26,7 @@
 //! | `saved_files`, [`corruption`] | files that the data directory has lost; corrupt data that the node has found |
 //! | `drills` | recovery drills ask the process for faults |
 //! | [`reporter`], `resources`, `shortages` | what the process puts into its heartbeats; what it uses of its machine, and lacks |
+//! | `recent` | keeps a blocked report from delaying heartbeats |
 //! | [`metrics`], [`readiness`] | metrics of the process and of the cluster; whether the node is ready, and why not |
 //! | `catch_up`, `service_manager` | whether the replicas have caught up; notifications for systemd |
 //! | [`verify`] | checks the files of a stopped node, for `phoenixmldb-admin` |
@@ -61,6 +62,7 @@ mod predecessor;
 pub mod process;
 pub mod program;
 pub mod readiness;
+mod recent;
 pub mod reporter;
 mod resources;
 pub mod rpc;

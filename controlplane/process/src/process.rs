@@ -27,7 +27,7 @@ use crate::ports::multiplex;
 use crate::ports::port::{Port, Users};
 use crate::ports::proxies::TrustedProxies;
 use crate::readiness::{Milestone, Readiness};
-use crate::reporter::{LastReport, LoadProbe, ProcessReporter};
+use crate::reporter::{LastReport, LoadProbe, ProcessReporter, ReportSources};
 use crate::resources::ResourceProbe;
 use crate::rpc::access::AccessRpc;
 use crate::rpc::admin::AdminRpc;
@@ -426,7 +426,7 @@ impl Process {
     /// Keeps this node in touch with the control plane. Never returns.
     #[boxed]
     pub async fn run_link(&self, link: &Link, groups: &Arc<Groups>, load: LoadProbe) {
-        let reporter = ProcessReporter {
+        let reporter = ProcessReporter::new(ReportSources {
             groups: groups.clone(),
             load,
             resources: ResourceProbe::new(self.dir.path()),
@@ -438,7 +438,7 @@ impl Process {
             given: self.config.given.clone(),
             holds_generation: self.config.holds_generation,
             last: LastReport::default(),
-        };
+        });
         link.clone().run(groups.clone(), Box::new(reporter)).await;
     }
 

@@ -3,19 +3,26 @@
 use crate::config::Given;
 use crate::corruption::Corruption;
 use crate::readiness::{Milestone, Readiness};
+use crate::recent::Recent;
 use crate::resources::ResourceProbe;
 use crate::security::node_security::NodeSecurity;
 use crate::security::proposed_hosts::ProposedHosts;
 use crate::shortages::Shortages;
+use parking_lot::Mutex;
 use phoenixmldb_controller::link::{NodeReport, Registration, Reporter};
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest};
 use phoenixmldb_proto::v1::BackupReport;
 use phoenixmldb_raft::{Groups, encryption};
-use phoenixmldb_types::{ClusterMap, Code, GENERATION, GroupId};
+use phoenixmldb_types::clock::{Clock, SystemClock};
+use phoenixmldb_types::{ClusterMap, Code, GENERATION, GroupId, boxed};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// Longest wait for a new report, in milliseconds: half the time between two heartbeats.
+const REPORT_WAIT_MS_MAX: u64 = 250;
 
 /// What the data role adds to a heartbeat.
 #[derive(Default)]
@@ -55,7 +62,8 @@ pub fn no_load() -> LoadProbe {
     Arc::new(Default::default)
 }
 
-pub(crate) struct ProcessReporter {
+/// What a report is made from. Reading it may block on the disk.
+pub(crate) struct ReportSources {
     pub(crate) groups: Arc<Groups>,
     pub(crate) load: LoadProbe,
     pub(crate) resources: ResourceProbe,
@@ -74,12 +82,11 @@ pub(crate) struct ProcessReporter {
 pub(crate) struct LastReport {
     notes: Vec<String>,
     is_read_only: bool,
-    has_corruption: bool,
     acquittals: u64,
     replacements: u64,
 }
 
-impl ProcessReporter {
+impl ReportSources {
     fn log_changes(&self, load: &NodeLoad, notes: &[String]) {
         let free = load.disk_free_bytes >> 20;
         match (self.last.is_read_only, load.read_only) {
@@ -93,10 +100,10 @@ impl ProcessReporter {
             notes.iter().for_each(|note| tracing::warn!("{note}"));
         }
     }
-}
 
-impl Reporter for ProcessReporter {
-    fn report(&mut self, map: Option<&ClusterMap>) -> NodeReport {
+    /// Also returns whether the report names the finding of `corruption`.
+    fn report(&mut self, known_map: Option<Arc<ClusterMap>>) -> (NodeReport, bool) {
+        let map = known_map.as_deref();
         let DataReport { mut load, groups, corruption: found, repair, failed_thread_starts, backups } = (self.load)();
         self.shortages.check(&self.groups, map, failed_thread_starts);
         if repair.replacements != self.last.replacements {
@@ -109,6 +116,7 @@ impl Reporter for ProcessReporter {
             self.corruption.record(&reason);
         }
         let corruption = self.corruption.reason();
+        let has_corruption = corruption.is_some();
         self.resources.fill(&mut load);
         load.read_only = self.groups.is_disk_full();
         let notes = map.map(|map| Given::ignored(&self.given, &map.settings)).unwrap_or_default();
@@ -116,7 +124,6 @@ impl Reporter for ProcessReporter {
         self.last = LastReport {
             notes: notes.clone(),
             is_read_only: load.read_only,
-            has_corruption: corruption.is_some(),
             replacements: repair.replacements,
             acquittals: repair.acquittals,
         };
@@ -142,11 +149,49 @@ impl Reporter for ProcessReporter {
             is_catching_up: self.readiness.is_pending(Milestone::CaughtUp),
             ..HeartbeatRequest::default()
         };
-        NodeReport { heartbeat, groups }
+        (NodeReport { heartbeat, groups, map: known_map }, has_corruption)
+    }
+}
+
+/// Makes reports on another thread, so that heartbeats never wait for a disk.
+pub(crate) struct ProcessReporter {
+    readiness: Readiness,
+    security: Arc<NodeSecurity>,
+    corruption: Arc<Corruption>,
+    sources: Arc<Mutex<ReportSources>>,
+    recent: Recent<(NodeReport, bool)>,
+    /// The last report names the finding of `corruption`.
+    has_corruption: bool,
+}
+
+impl ProcessReporter {
+    pub(crate) fn new(sources: ReportSources) -> Self {
+        Self {
+            readiness: sources.readiness.clone(),
+            security: sources.security.clone(),
+            corruption: sources.corruption.clone(),
+            sources: Arc::new(Mutex::new(sources)),
+            recent: Recent::default(),
+            has_corruption: false,
+        }
+    }
+}
+
+#[boxed]
+impl Reporter for ProcessReporter {
+    async fn report(&mut self, map: Option<Arc<ClusterMap>>) -> NodeReport {
+        let sources = self.sources.clone();
+        let made = self.recent.get(Duration::from_millis(REPORT_WAIT_MS_MAX), move || sources.lock().report(map));
+        let (mut report, has_corruption) = made.await;
+        self.has_corruption = has_corruption;
+        // The report may be old, and the receiver compares this time with its own clock.
+        let load = NodeLoad::decode(report.heartbeat.load.clone()).unwrap_or_default();
+        report.heartbeat.load = NodeLoad { wall_ms: SystemClock.wall_ms(), ..load }.encode_to_vec().into();
+        report
     }
 
     fn delivered(&mut self) {
-        if self.last.has_corruption {
+        if self.has_corruption {
             self.corruption.set_reported();
         }
     }

@@ -216,8 +216,9 @@ impl Link {
         }
     }
 
-    fn heartbeat(&self, groups: &Groups, map: Option<&ClusterMap>, reporter: &mut dyn Reporter) -> HeartbeatRequest {
-        let NodeReport { heartbeat, groups: mut reports } = reporter.report(map);
+    fn heartbeat(&self, groups: &Groups, made: NodeReport) -> HeartbeatRequest {
+        let NodeReport { heartbeat, groups: mut reports, map } = made;
+        let map = map.as_deref();
         let round_trips = groups.round_trips().into_iter();
         let progress = groups.progress();
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
@@ -251,8 +252,8 @@ impl Link {
             self.pause_until(due).await;
             due = groups.ticker().next(HEARTBEAT_INTERVAL_MS);
             let map = self.maps.current();
-            let request = self.heartbeat(groups, map.as_deref(), reporter);
-            let known = request.map_version;
+            let request = self.heartbeat(groups, reporter.report(map.clone()).await);
+            let known = map.as_ref().map_or(0, |map| map.version);
             // If the map has another address for this identity, the control leader took another process for this node. If the
             // identity is missing there, the node was removed: registering again tells it so.
             let is_here =

@@ -4,17 +4,21 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest, HeartbeatResponse};
 use phoenixmldb_types::{ClusterMap, GroupId};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Field of a refused registration: the address of the other process with the same identity.
 pub const RUNS_AT: &str = "runs_at";
 
 /// The part of a heartbeat that the process contributes.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct NodeReport {
     /// The link fills in the node's identity, the version of its map and what Raft knows.
     pub heartbeat: HeartbeatRequest,
     /// What the data role knows about each group.
     pub groups: BTreeMap<GroupId, GroupReport>,
+    /// The map that the node had when it began this report. The heartbeat claims no newer one, because the control leader
+    /// concludes from its version what the report covers.
+    pub map: Option<Arc<ClusterMap>>,
 }
 
 /// How an attempt to register has ended.
@@ -31,9 +35,10 @@ pub enum Registration<'a> {
     },
 }
 
+#[tonic::async_trait]
 pub trait Reporter: Send {
-    /// Called for each heartbeat.
-    fn report(&mut self, map: Option<&ClusterMap>) -> NodeReport;
+    /// Called for each heartbeat. Rather than wait for a disk, it repeats an earlier report.
+    async fn report(&mut self, map: Option<Arc<ClusterMap>>) -> NodeReport;
 
     /// The control leader has received the last report.
     fn delivered(&mut self);

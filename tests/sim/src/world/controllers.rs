@@ -138,8 +138,9 @@ pub(super) struct SimReporter {
     pub(super) started: Instant,
 }
 
+#[phoenixmldb_types::boxed]
 impl Reporter for SimReporter {
-    fn report(&mut self, _: Option<&ClusterMap>) -> NodeReport {
+    async fn report(&mut self, map: Option<Arc<ClusterMap>>) -> NodeReport {
         let Some(world) = self.world.upgrade() else { return NodeReport::default() };
         let (load, groups) = self.metrics.load();
         let load = NodeLoad { wall_ms: world.nodes[self.at].clock.wall_ms(), ..load };
@@ -149,7 +150,7 @@ impl Reporter for SimReporter {
             load: load.encode_to_vec().into(),
             ..HeartbeatRequest::default()
         };
-        NodeReport { heartbeat, groups: groups.into_iter().collect() }
+        NodeReport { heartbeat, groups: groups.into_iter().collect(), map }
     }
 
     fn delivered(&mut self) {}
