@@ -39,6 +39,7 @@ mod seeds;
 mod serializable;
 mod shard_keys;
 mod splits;
+mod stalls;
 mod timeouts;
 mod transactions;
 mod unique_indexes;
