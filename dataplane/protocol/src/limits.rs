@@ -17,14 +17,14 @@ pub const POSITIONED_TEXT_BYTES_MAX: usize = 4 << 20;
 pub const INDEXED_VALUES_MAX: usize = 1_000;
 
 /// Nodes of a document at one path of a compound unique index, and combinations of them that are examined. Repeated values count
-/// each time, so this is far above [`INDEXED_VALUES_MAX`]. It keeps the work for one document below a second.
-pub const PAIRED_NODES_MAX: usize = 1_000_000;
+/// each time, so this is far above [`INDEXED_VALUES_MAX`]. Each takes about 100 bytes while the document is examined.
+pub const PAIRED_NODES_MAX: usize = 100_000;
 
 /// The beginning of a value that a violation of a unique index shows, in characters: enough for an e-mail address or a URL.
 pub const SHOWN_VALUE_CHARS_MAX: usize = 100;
 
-/// The end of a path that such a violation shows, in steps.
-pub const SHOWN_PATH_STEPS_MAX: usize = 12;
+/// The end of a path that such a violation shows, in bytes. Every claimed value carries it.
+pub const SHOWN_PATH_BYTES_MAX: usize = 200;
 
 /// Combinations of values that a query looks up in a compound index. Each takes a seek on every shard, so a query with more
 /// is served by other indexes or by columns.

@@ -39,9 +39,10 @@ pub(super) fn definition_for(condition: &Condition) -> Option<IndexDefinition> {
         let parent = condition.parents.first().map(|parent| spelled(parent) + "/").unwrap_or_default();
         format!("{parent}{}{}", if condition.is_attribute { "@" } else { "" }, spelled(&condition.name))
     };
-    let path = if condition.compared_as == ComparedAs::LowerCase { format!("lower-case({path})") } else { path };
     let (value_type, language) = index_type(condition);
-    IndexDefinition::parse(&format!("auto: {path}{value_type}{language}")).ok()
+    let definition = IndexDefinition::parse(&format!("auto: {path}{value_type}{language}")).ok();
+    // Only an operator creates an index on lower-cased values, since that request waits for an upgrade to be finalized.
+    definition.filter(|_| condition.compared_as != ComparedAs::LowerCase)
 }
 
 /// Identifies the conditions on a container that differ only in their values.

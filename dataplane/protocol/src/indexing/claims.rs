@@ -82,6 +82,8 @@ pub(super) struct PartValues {
     is_outdated: bool,
     constrains_every_depth: bool,
     values: BTreeMap<Identity, Occurrences>,
+    /// For each path, the least depth of its nodes, with or without a value.
+    least_depths: [usize; INDEX_PATHS_MAX],
     node_count: usize,
     fault: Option<ClaimedValue>,
 }
@@ -95,6 +97,7 @@ impl PartValues {
             is_outdated: !directory.is_current(),
             constrains_every_depth: part.constrains_every_depth(),
             values: BTreeMap::new(),
+            least_depths: [usize::MAX; INDEX_PATHS_MAX],
             node_count: 0,
             fault: None,
         }
@@ -102,7 +105,8 @@ impl PartValues {
 
     /// Returns the values of the document, and is then ready for the next one.
     pub(super) fn take(&mut self) -> Self {
-        let empty = Self { values: BTreeMap::new(), node_count: 0, fault: None, ..*self };
+        let least_depths = [usize::MAX; INDEX_PATHS_MAX];
+        let empty = Self { values: BTreeMap::new(), least_depths, node_count: 0, fault: None, ..*self };
         std::mem::replace(self, empty)
     }
 
@@ -114,6 +118,7 @@ impl PartValues {
     /// `is_item`: the node matches only as an item of an array.
     pub(super) fn add(&mut self, node: NodeValue<'_>, at: Match, is_item: bool, locate: &mut dyn FnMut() -> Place) {
         let NodeValue { text, json, .. } = node;
+        at.paths().for_each(|path| self.least_depths[path] = self.least_depths[path].min(at.depth));
         let for_lookups = Match { paths: 0, ..at };
         let if_fit = |identity: Result<Option<Identity>, Unfit>| identity.or(Ok(None));
         match (json, node.structure) {
@@ -177,12 +182,8 @@ impl PartValues {
 
     /// The values that have constrained nodes, each with the places of those.
     fn constrained(&self) -> Vec<Constrained<'_>> {
-        let mut least_depths = [usize::MAX; INDEX_PATHS_MAX];
-        for (at, _) in self.values.values().flat_map(|value| &value.nodes) {
-            at.paths().for_each(|path| least_depths[path] = least_depths[path].min(at.depth));
-        }
         let is_anywhere = self.constrains_every_depth || self.is_outdated;
-        let is_constrained = |at: Match| at.paths().any(|path| is_anywhere || least_depths[path] == at.depth);
+        let is_constrained = |at: Match| at.paths().any(|path| is_anywhere || self.least_depths[path] == at.depth);
         let values = self.values.iter().map(|(identity, Occurrences { shown, nodes })| {
             let places = nodes.iter().filter(|(at, _)| is_constrained(*at)).map(|(_, place)| *place).collect();
             Constrained { identity, shown, places }
@@ -253,7 +254,10 @@ fn exclusive<'a, 'v>(
         numbered.flat_map(move |(number, value)| value.places.iter().map(move |place| (path, number, *place)))
     });
     let paired = pair(places, parts.len(), nodes).filter(|paired| paired.len() <= INDEXED_VALUES_MAX)?;
-    paired.iter().map(|numbers| parts.iter().zip(numbers).map(|(values, at)| values.get((*at)?)).collect()).collect()
+    paired
+        .iter()
+        .map(|numbers| parts.iter().zip(numbers).map(|(values, at)| values.get(usize::from((*at)?))).collect())
+        .collect()
 }
 
 fn listed(mut items: Vec<String>) -> String {

@@ -8,7 +8,7 @@
 //! Values are combined in the nearest element that has them below children with different names. Children with the same name are
 //! the items of a list, which are never combined with each other.
 
-use crate::limits::{PAIRED_NODES_MAX, SHOWN_PATH_STEPS_MAX};
+use crate::limits::{PAIRED_NODES_MAX, SHOWN_PATH_BYTES_MAX};
 use phoenixmldb_types::limits::COMPOUND_PATHS_MAX;
 use phoenixmldb_xdm::QName;
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,18 +50,20 @@ impl Places {
 
     /// The local names from the root to a node.
     pub(super) fn path(&self, place: Place) -> String {
-        let mut upwards = std::iter::successors(self.nodes.get(place), |node| self.nodes.get(node.parent?));
-        let steps = Vec::from_iter(upwards.by_ref().take(SHOWN_PATH_STEPS_MAX));
-        let mut path = String::from(if upwards.next().is_some() { "/" } else { "" });
-        for node in steps.iter().rev() {
-            path.extend([if node.is_attribute { "/@" } else { "/" }, &*node.name.local]);
+        let mut path = String::new();
+        for node in std::iter::successors(self.nodes.get(place), |node| self.nodes.get(node.parent?)) {
+            if path.len() + node.name.local.len() > SHOWN_PATH_BYTES_MAX {
+                return format!("…{path}");
+            }
+            path.insert_str(0, &node.name.local);
+            path.insert_str(0, if node.is_attribute { "/@" } else { "/" });
         }
         path
     }
 }
 
 /// For each path of the index, the number of one of its values.
-pub(super) type Combination = [Option<usize>; COMPOUND_PATHS_MAX];
+pub(super) type Combination = [Option<u16>; COMPOUND_PATHS_MAX];
 
 /// What an element gets combinations from.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -79,13 +81,17 @@ pub(super) fn pair(
     paths: usize,
     nodes: impl Iterator<Item = (usize, usize, Place)>,
 ) -> Option<BTreeSet<Combination>> {
+    let mut nodes = Vec::from_iter(nodes);
+    nodes.sort_unstable_by_key(|(_, _, place)| *place);
+    // Places are visited from the last to the first, so this has only the ancestors of the current one.
     let mut pending: BTreeMap<Place, BTreeMap<Origin<'_>, BTreeSet<Combination>>> = BTreeMap::new();
-    for (path, value, place) in nodes {
-        let single = std::array::from_fn(|position| (position == path).then_some(value));
-        pending.entry(place).or_default().entry(Origin::Own(path)).or_default().insert(single);
-    }
     let mut room = PAIRED_NODES_MAX;
-    while let Some((place, origins)) = pending.pop_last() {
+    while let Some(place) = nodes.last().map(|(_, _, place)| *place).max(pending.keys().next_back().copied()) {
+        let mut origins = pending.remove(&place).unwrap_or_default();
+        while let Some((path, value, _)) = nodes.pop_if(|(_, _, other)| *other == place) {
+            let single = std::array::from_fn(|position| u16::try_from(value).ok().filter(|_| position == path));
+            origins.entry(Origin::Own(path)).or_default().insert(single);
+        }
         let mut found = join(origins.into_values().collect(), &mut room)?;
         let node = places.nodes.get(place)?;
         let Some(parent) = node.parent else {

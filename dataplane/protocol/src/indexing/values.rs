@@ -566,7 +566,7 @@ impl EventSink for ValueCollector {
         });
         match &mut self.json_digests {
             Some(digests) => digests.start_element(claimed.next().is_some(), from),
-            None => self.xml_digests.start_element(claimed.any(PartValues::compares_structures), from),
+            None => self.xml_digests.start_element(claimed.any(PartValues::compares_structures)),
         }
         let is_indexed = !targets.is_empty();
         self.open.push(is_indexed.then_some(IndexedElement { from, child_from: from, is_nilled: false, targets }));
@@ -609,7 +609,7 @@ impl EventSink for ValueCollector {
         let json = self.json_values.end_element(text);
         let structure = name.and_then(|name| match &mut self.json_digests {
             Some(digests) => digests.end_element(&name.local, json, text),
-            None => self.xml_digests.end_element(name, &self.text),
+            None => self.xml_digests.end_element(name),
         });
         if let Some(element) = element {
             self.add_element(&element, json);

@@ -15,7 +15,8 @@ pub(super) struct XmlDigests {
 
 #[derive(Default)]
 struct Open {
-    text_from: usize,
+    /// Covers its text and child elements so far. An outermost element needs none, and most have no children.
+    content: Sha256,
     /// It has a text child other than whitespace.
     has_text: bool,
     attributes: Vec<[u8; 32]>,
@@ -28,9 +29,9 @@ fn named(name: &QName) -> Sha256 {
 }
 
 impl XmlDigests {
-    pub(super) fn start_element(&mut self, is_claimed: bool, text_from: usize) {
+    pub(super) fn start_element(&mut self, is_claimed: bool) {
         if is_claimed || !self.open.is_empty() {
-            self.open.push(Open { text_from, ..Open::default() });
+            self.open.push(Open::default());
         }
     }
 
@@ -42,25 +43,27 @@ impl XmlDigests {
     }
 
     pub(super) fn text(&mut self, text: &str) {
-        if let Some(open) = self.open.last_mut() {
+        if let [ancestors @ .., open] = self.open.as_mut_slice() {
             open.has_text |= !text.trim_ascii().is_empty();
+            if !ancestors.is_empty() {
+                open.content.update(text);
+            }
         }
     }
 
-    /// Returns the digest of the element that ends, if it has child elements and no text of its own. `texts` is what
-    /// `text_from` refers to.
-    pub(super) fn end_element(&mut self, name: &QName, texts: &str) -> Option<[u8; 32]> {
-        let Open { text_from, has_text, mut attributes, children } = self.open.pop()?;
-        let children: Option<[u8; 32]> = children.map(|children| children.finalize().into());
-        let structure = children.filter(|_| !has_text);
+    /// Returns the digest of the element that ends, if it has child elements and no text of its own.
+    pub(super) fn end_element(&mut self, name: &QName) -> Option<[u8; 32]> {
+        let Open { content, has_text, mut attributes, children } = self.open.pop()?;
+        let structure: Option<[u8; 32]> = children.filter(|_| !has_text).map(|children| children.finalize().into());
         if let Some(parent) = self.open.last_mut() {
             attributes.sort_unstable();
-            let text = if structure.is_some() { "" } else { texts.get(text_from..).unwrap_or_default() };
             let digest = named(name)
                 .chain_update(Sha256::digest(attributes.as_flattened()))
-                .chain_update(children.unwrap_or_default())
-                .chain_update(text);
-            parent.children.get_or_insert_with(|| Sha256::new_with_prefix([NOT_TEXT])).update(digest.finalize());
+                .chain_update(structure.unwrap_or_else(|| content.finalize().into()))
+                .finalize();
+            parent.content.update([0]);
+            parent.content.update(digest);
+            parent.children.get_or_insert_with(|| Sha256::new_with_prefix([NOT_TEXT])).update(digest);
         }
         structure
     }
