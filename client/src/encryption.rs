@@ -17,7 +17,7 @@ const DOUBLINGS_MAX: u32 = 3;
 /// The time for the TCP connection, and again for the handshake. It excludes the name lookup, which the resolver limits.
 pub(crate) struct StepLimit {
     configured: Duration,
-    /// One for each timeout, so that a distant node is reached by a retry.
+    /// One for each timeout, so that a distant node is reached by a retry. A prompt connection resets them.
     doublings: AtomicU32,
 }
 
@@ -89,6 +89,13 @@ pub(crate) fn channel(endpoint: &Endpoint, connector: Option<&Connector>, limit:
     let (connector, limit) = (connector.cloned(), limit.clone());
     endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| {
         let (connector, limit) = (connector.clone(), limit.clone());
-        async move { limit.open(uri, connector).await.map(TokioIo::new) }
+        async move {
+            let begun = tokio::time::Instant::now();
+            let stream = limit.open(uri, connector).await?;
+            if begun.elapsed() < limit.configured {
+                limit.doublings.store(0, Ordering::Relaxed);
+            }
+            Ok::<_, tower::BoxError>(TokioIo::new(stream))
+        }
     }))
 }

@@ -15,7 +15,6 @@ use crate::encoding::encode;
 use crate::error::GroupError;
 use crate::group::RaftGroup;
 use crate::heartbeat::{Answer, Heartbeat, Sent};
-use crate::limits::TRANSFER_ASK_MS;
 use crate::openraft_errors::raft_error;
 use crate::peer::Peer;
 use crate::quorum::{Voters, count_votes, is_majority, repeat_until_answered};
@@ -159,7 +158,7 @@ impl RaftGroup {
             })
             .collect();
         // The leader that asks waits for the answer.
-        let limit = Duration::from_millis(TRANSFER_ASK_MS / 2);
+        let limit = Duration::from_millis(self.timing().transfer_ask_ms() / 2);
         timeout(limit, count_votes(own, &sets, answers)).await.is_ok_and(|reached| !reached.is_empty())
     }
 

@@ -104,6 +104,11 @@ pub trait Network: Send + Sync + 'static {
         security: Security,
     ) -> Result<Self::Connection, DialError>;
 
+    /// Whether [`Security::ByRule`] never falls back to a connection without TLS.
+    fn requires_tls(&self) -> bool {
+        true
+    }
+
     /// Changes when handshakes would have another result.
     fn generation(&self) -> u64 {
         0
@@ -209,8 +214,9 @@ impl<C> Target<C> {
     }
 
     /// Without TLS, only the address identifies the peer, and another host may have taken over an old one.
-    fn addresses(&self, security: Security) -> Vec<SocketAddr> {
-        let is_usable = |at: &Instant| security == Security::ByRule || at.elapsed() < ms(PLAIN_ADDRESS_AGE_MS_MAX);
+    fn addresses(&self, network: &impl Network, security: Security) -> Vec<SocketAddr> {
+        let is_verified = security == Security::ByRule && network.requires_tls();
+        let is_usable = |at: &Instant| is_verified || at.elapsed() < ms(PLAIN_ADDRESS_AGE_MS_MAX);
         match &self.state.lock().found {
             Some((addresses, at)) if is_usable(at) => addresses.clone(),
             Some(_) | None => Vec::from_iter(self.literal),
@@ -319,7 +325,7 @@ impl<N: Network> Dialer<N> {
         if let Some(lookup) = look_up(&self.network, &target, ms(LOOKUP_INTERVAL_MS_MIN)) {
             lookup.wait_until(Instant::now() + ms(LOOKUP_MS_MAX)).await;
         }
-        target.addresses(Security::ByRule)
+        target.addresses(&*self.network, Security::ByRule)
     }
 
     /// Call it regularly for each member. Otherwise, a connection to an address that has gone to another host would stay.
@@ -353,6 +359,14 @@ impl<N: Network> Dialer<N> {
         self.known(address).is_some_and(|target| {
             let state = target.state.lock();
             state.failure.is_none() && state.abandoned.iter().any(Attempt::may_succeed)
+        })
+    }
+
+    /// Whether the first lookup of the name is still running, and is not yet reported as a failure.
+    pub fn is_resolving(&self, address: &str) -> bool {
+        self.known(address).is_some_and(|target| {
+            let state = target.state.lock();
+            state.lookup.is_some() && state.found.is_none() && state.lookup_error.is_none() && state.failure.is_none()
         })
     }
 
@@ -437,21 +451,21 @@ async fn open<N: Network>(
     enter: &(impl Fn(Option<Step>) + Sync),
 ) -> Result<N::Connection, DialError> {
     if let Some(lookup) = look_up(network, target, ms(LOOKUP_INTERVAL_MS_MIN)) {
-        let deadline = if target.addresses(security).is_empty() {
+        let deadline = if target.addresses(&**network, security).is_empty() {
             Instant::now() + ms(LOOKUP_MS_MAX)
         } else {
             lookup.begun + ms(LOOKUP_HEAD_START_MS)
         };
         lookup.wait_until(deadline).await;
     }
-    if target.addresses(security).is_empty() {
+    if target.addresses(&**network, security).is_empty() {
         let error = target.state.lock().lookup_error.clone().map(|reason| DialError::new(Step::Lookup, reason));
         return Err(error.unwrap_or_else(|| DialError::timed_out(Step::Lookup, ms(LOOKUP_MS_MAX))));
     }
 
     let limit = ms(DIAL_STEP_MS_MAX);
     enter(Some(Step::Connect));
-    let socket = timeout(limit, connect(&**network, target, security)).await;
+    let socket = timeout(limit, connect(network, target, security)).await;
     let socket = socket.map_err(|_| DialError::timed_out(Step::Connect, limit))?;
     let socket = socket.map_err(|error| DialError::new(Step::Connect, error))?;
 
@@ -460,19 +474,22 @@ async fn open<N: Network>(
     connection.map_err(|_| DialError::timed_out(Step::Handshake, limit))?
 }
 
-/// TCP repeats an unanswered request only after seconds. Short tries beside the lasting one reach a host as soon as it returns.
-async fn connect<N: Network>(network: &N, target: &Target<N::Connection>, security: Security) -> io::Result<N::Socket> {
+/// TCP repeats an unanswered request only after seconds. Short tries beside the lasting one reach a host as soon as it returns,
+/// also at another address.
+async fn connect<N: Network>(network: &Arc<N>, target: &SharedTarget<N>, security: Security) -> io::Result<N::Socket> {
+    let try_once = || connect_to_any(&**network, target, security);
     let repeated = async {
         sleep(target.connect_wait()).await;
         loop {
-            if let Ok(ended) = timeout(target.connect_wait(), connect_to_any(network, target, security)).await {
+            look_up(network, target, ms(FAILED_LOOKUP_INTERVAL_MS));
+            if let Ok(ended) = timeout(target.connect_wait(), try_once()).await {
                 return ended;
             }
         }
     };
     tokio::select! {
         biased;
-        ended = connect_to_any(network, target, security) => ended,
+        ended = try_once() => ended,
         ended = repeated => ended,
     }
 }
@@ -483,7 +500,7 @@ async fn connect_to_any<N: Network>(
     target: &Target<N::Connection>,
     security: Security,
 ) -> io::Result<N::Socket> {
-    let mut untried = VecDeque::from(target.addresses(security));
+    let mut untried = VecDeque::from(target.addresses(network, security));
     let mut running = FuturesUnordered::new();
     let mut last_error = io::Error::from(io::ErrorKind::AddrNotAvailable);
     loop {

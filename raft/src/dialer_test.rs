@@ -77,7 +77,7 @@ async fn callers_that_give_up_early_share_one_slow_attempt() {
     steps.dedup();
     assert_eq!(steps, [Err(Step::Lookup), Err(Step::Connect), Err(Step::Handshake), Ok(host(1))]);
     let Script { lookups, handshakes, .. } = dialer.network.lock().clone();
-    assert_eq!((lookups, handshakes, dialer.failure(PEER)), (1, 1, None));
+    assert_eq!((lookups, handshakes, dialer.failure(PEER)), (2, 1, None), "the slow connect causes the second lookup");
 
     dialer.network.lock().handshake_ms = 700;
     assert_eq!(dial(&dialer).await, Ok(host(1)), "the address and the distance are known now");
@@ -137,6 +137,15 @@ async fn a_silent_host_is_reported_and_reached_as_soon_as_it_returns() {
     sleep(ms(CONNECT_WAIT_MS / 2)).await;
     dialer.network.lock().silent.clear();
     assert_eq!((dial(&dialer).await, dialer.failure(PEER)), (Ok(host(1)), None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_attempt_follows_a_host_to_its_new_address() {
+    let dialer = dialer(Script { silent: vec![host(1)], ..Script::default() });
+    assert_eq!(dial(&dialer).await, Err(Step::Connect));
+    dialer.network.lock().addresses = vec![host(2)];
+    sleep(ms(FAILED_LOOKUP_INTERVAL_MS + CONNECT_WAIT_MS)).await;
+    assert_eq!(dial(&dialer).await, Ok(host(2)));
 }
 
 #[tokio::test(start_paused = true)]

@@ -15,8 +15,7 @@ use crate::fitness::Fitness;
 use crate::format::{Format, VoteRequest};
 use crate::group::RaftGroup;
 use crate::limits::{
-    STEP_DOWN_PAUSE_MS, TRANSFER_ASK_MS, TRANSFER_LAG_ENTRIES_MAX, TRANSFER_PAUSE_MS, TRANSFER_REPEAT_MS,
-    TRANSFER_TIMEOUT_MS,
+    STEP_DOWN_PAUSE_MS, TRANSFER_LAG_ENTRIES_MAX, TRANSFER_PAUSE_MS, TRANSFER_REPEAT_MS, TRANSFER_TIMEOUT_MS,
 };
 use crate::openraft_errors::stopped;
 use crate::rejection::Rejection;
@@ -153,7 +152,7 @@ impl RaftGroup {
         loop {
             let question = encode(&(request.to_layout(), fitness));
             let asked = self.transport().call(peer, Lane::Urgent, self.id(), Kind::TransferLeader, question);
-            match tokio::time::timeout(Duration::from_millis(TRANSFER_ASK_MS), asked).await {
+            match tokio::time::timeout(Duration::from_millis(self.timing().transfer_ask_ms()), asked).await {
                 Ok(Ok(_)) => return Ok(fitness),
                 Ok(Err(TransportError::Refused { reason: Rejection::Unfit, .. })) if fitness < worst => {
                     fitness = if fitness == Fitness::Sound { Fitness::Recovered } else { worst };

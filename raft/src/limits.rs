@@ -119,13 +119,13 @@ pub const LOOKUP_HEAD_START_MS: u64 = 50;
 /// Time between two lookups of a member's name, in milliseconds: the usual lifetime of a record in Kubernetes.
 pub const LOOKUP_INTERVAL_MS: u64 = 30_000;
 
-/// The same while lookups fail, in milliseconds: the name of a restarted container returns with another address.
-pub const FAILED_LOOKUP_INTERVAL_MS: u64 = 2_000;
+/// The same while lookups fail or the addresses are silent, in milliseconds: the name of a restarted container returns with another address.
+pub const FAILED_LOOKUP_INTERVAL_MS: u64 = 1_000;
 
 /// Shortest time between two lookups of a name, in milliseconds: the connections that open together share one.
 pub const LOOKUP_INTERVAL_MS_MIN: u64 = 200;
 
-/// Age up to which an address is used for a connection that must do without TLS, in milliseconds: two intervals between lookups.
+/// Age up to which an address is used for a connection that may do without TLS, in milliseconds: two intervals between lookups.
 pub const PLAIN_ADDRESS_AGE_MS_MAX: u64 = 2 * LOOKUP_INTERVAL_MS;
 
 /// Silence of one address of a name after which the next is tried too, in milliseconds: two more fit into a caller's wait.
@@ -169,8 +169,11 @@ pub const KEEP_ALIVE_TIMEOUT_MS: u64 = 4_000;
 /// Longest wait until the target of a leadership transfer leads, in milliseconds: nobody serves during that time.
 pub const TRANSFER_TIMEOUT_MS: u64 = 3_000;
 
-/// Longest wait for a voter's answer whether it would lead, in milliseconds: a round trip between distant sites.
+/// Longest wait for a voter's answer whether it would lead, in milliseconds: two round trips within a continent.
 pub const TRANSFER_ASK_MS: u64 = 500;
+
+/// The same with long election timeouts, in milliseconds: two round trips between any sites, and a third of a shutdown's handover.
+pub const TRANSFER_ASK_MS_MAX: u64 = 1_000;
 
 /// Time after which a voter that has not taken over is told again, in milliseconds: it needs a round trip and a sync.
 pub const TRANSFER_REPEAT_MS: u64 = 100;

@@ -117,7 +117,8 @@ async fn probe(groups: &Weak<Groups>, peer: &Peer, limit: Duration) {
             }
         }
     };
-    if let Some(groups) = groups.upgrade() {
+    // A slow name server says nothing about the link.
+    if let Some(groups) = groups.upgrade().filter(|groups| !groups.transport().is_resolving(peer)) {
         groups.links().record(peer.raft_id, outcome);
     }
 }

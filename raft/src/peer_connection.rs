@@ -113,6 +113,10 @@ impl Network for Tcp {
         })
     }
 
+    fn requires_tls(&self) -> bool {
+        encryption::is_required()
+    }
+
     fn generation(&self) -> u64 {
         *encryption::generation().borrow()
     }

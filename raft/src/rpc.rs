@@ -14,8 +14,8 @@ use crate::dialer::Stamp;
 use crate::encryption;
 use crate::groups::Groups;
 use crate::limits::{
-    BATCH_BYTES_MAX, FRAME_BYTES_MAX, FRAMES_QUEUED_MAX, HANDSHAKE_WAIT_MS, KEEP_ALIVE_MS, KEEP_ALIVE_TIMEOUT_MS,
-    REPLACED_CONNECTION_MS_MAX, SNAPSHOT_IDLE_MS_MAX, SNAPSHOT_INSTALL_MS_MAX,
+    BATCH_BYTES_MAX, CONNECT_WAIT_MS, FRAME_BYTES_MAX, FRAMES_QUEUED_MAX, HANDSHAKE_WAIT_MS, KEEP_ALIVE_MS,
+    KEEP_ALIVE_TIMEOUT_MS, REPLACED_CONNECTION_MS_MAX, SNAPSHOT_IDLE_MS_MAX, SNAPSHOT_INSTALL_MS_MAX,
 };
 use crate::machine::blocking;
 use crate::meter::PeerTraffic;
@@ -221,7 +221,12 @@ impl Pump {
         let mut renewal = encryption.clone();
         let mut successor = pin!(async {
             tokio::select! { _ = renewal.changed() => {}, () = stamp.moved() => {} }
-            Box::pin(self.connect()).await
+            loop {
+                match Box::pin(self.connect()).await {
+                    Err(_) if !may_be_plain => tokio::time::sleep(Duration::from_millis(CONNECT_WAIT_MS)).await,
+                    opened => return opened,
+                }
+            }
         });
         let lost = |reason: &str| {
             stamp.report_loss();
@@ -322,6 +327,10 @@ impl Transport for GrpcTransport {
 
     fn distance(&self) -> Duration {
         self.round_trips.lock().distance(Instant::now())
+    }
+
+    fn is_resolving(&self, peer: &Peer) -> bool {
+        dialer().is_resolving(&self.addresses.now(peer).address)
     }
 
     fn traffic(&self) -> Vec<PeerTraffic> {

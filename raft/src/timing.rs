@@ -1,5 +1,7 @@
 //! How fast a group notices that its leader is gone.
 
+use crate::limits::{TRANSFER_ASK_MS, TRANSFER_ASK_MS_MAX};
+
 /// The defaults suit a local network. Slow networks and overloaded machines need longer times.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Timing {
@@ -18,6 +20,11 @@ impl Default for Timing {
 }
 
 impl Timing {
+    /// Longest wait for a voter's answer whether it would lead, in milliseconds. A long election timeout indicates a slow network.
+    pub(crate) fn transfer_ask_ms(self) -> u64 {
+        self.election_timeout_min_ms.clamp(TRANSFER_ASK_MS, TRANSFER_ASK_MS_MAX)
+    }
+
     /// Time between two checks of heartbeats and election timeouts, in milliseconds.
     pub(crate) fn tick_ms(self) -> u64 {
         (self.heartbeat_ms / 4).max(1)

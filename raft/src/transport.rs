@@ -110,6 +110,11 @@ pub trait Transport: Send + Sync + 'static {
         std::time::Duration::ZERO
     }
 
+    /// Whether requests to a peer fail only because the first lookup of its name has not ended yet.
+    fn is_resolving(&self, _peer: &Peer) -> bool {
+        false
+    }
+
     /// Sends a snapshot, and returns the receiver's vote, encoded.
     async fn send_snapshot(
         &self,

@@ -2,6 +2,7 @@
 
 use crate::controller::Controller;
 use crate::limits::TIMESTAMP_WAIT_MS_MAX;
+use crate::peers::travel_time;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
@@ -15,9 +16,10 @@ impl Controller {
     pub(crate) async fn timestamp(&self, state: &ClusterState) -> Option<Timestamp> {
         let members = state.shards.clock.iter().filter_map(|replica| state.by_raft_id(replica.raft_id));
         let addresses: Vec<String> = members.map(|node| node.peer_address.clone()).collect();
+        let travel = addresses.iter().map(|address| travel_time(&*self.dialer, address)).max().unwrap_or_default();
         let asked: FuturesUnordered<_> = addresses.into_iter().map(|address| self.grant(address)).collect();
         let mut granted = asked.filter_map(std::future::ready);
-        tokio::time::timeout(Duration::from_millis(TIMESTAMP_WAIT_MS_MAX), granted.next()).await.ok()?
+        tokio::time::timeout(Duration::from_millis(TIMESTAMP_WAIT_MS_MAX) + travel / 2, granted.next()).await.ok()?
     }
 
     async fn grant(&self, address: String) -> Option<Timestamp> {

@@ -5,9 +5,11 @@
 use crate::absentees::Recall;
 use crate::controller::Controller;
 use crate::limits::{CALL_TIMEOUT_MS, RECALL_INTERVAL_MS};
-use crate::peers::{Dialer, within};
+use crate::peers::{Dialer, PeerChannel, within};
+use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::RecallResponse;
 use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
+use phoenixmldb_types::Code;
 use std::time::Duration;
 
 /// Recalls silent members whenever this node leads the control group. Never returns.
@@ -26,8 +28,17 @@ pub(super) async fn recall_absentees(controller: &Controller) {
 async fn send(dialer: &dyn Dialer, recall: &Recall) -> Option<RecallResponse> {
     // A node that has lost its disk has lost its certificate too, so it can be reached only without TLS. Such a call
     // carries nothing that a greeting does not tell any caller, and it admits nobody.
-    let mut client = ControlServiceClient::new(dialer.plain_channel(&recall.address).ok()?);
-    let limit = Duration::from_millis(CALL_TIMEOUT_MS);
-    let answer = within(dialer, &recall.address, limit, Box::pin(client.recall(recall.request.clone()))).await;
-    Some(answer.ok()?.ok()?.into_inner())
+    let call =
+        |channel: PeerChannel| async move { ControlServiceClient::new(channel).recall(recall.request.clone()).await };
+    let calls = async {
+        match call(dialer.plain_channel(&recall.address).ok()?).await {
+            // The node still has its certificate, and can say why it is silent.
+            Err(status) if PublicError::from(&status).code == Code::TlsRequired => {
+                call(dialer.channel(&recall.address).ok()?).await.ok()
+            }
+            answer => answer.ok(),
+        }
+    };
+    let answer = within(dialer, &recall.address, Duration::from_millis(CALL_TIMEOUT_MS), Box::pin(calls)).await;
+    Some(answer.ok()??.into_inner())
 }

@@ -70,7 +70,9 @@ pub(crate) async fn unless_down<T>(
 /// The node that confirms that it leads the shard, if any does.
 #[boxed]
 pub(crate) async fn find_leader(router: &Router, shard: ShardId, prober: &dyn Prober) -> Option<NodeName> {
-    let limit = Duration::from_millis(LEADER_PROBE_MS_MAX);
+    // A long election timeout indicates a slow network, and the leader may need a round trip of its own.
+    let limit_ms = router.map().map_or(0, |map| map.settings.election_timeout_min_ms);
+    let limit = Duration::from_millis(limit_ms.clamp(LEADER_PROBE_MS_MAX, PING_MS_MAX));
     let probe = async {
         let mut answers = FuturesUnordered::new();
         for node in router.candidates(shard) {

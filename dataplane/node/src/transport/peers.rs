@@ -188,7 +188,7 @@ impl Peer {
     /// Call it when the node has answered. Connecting to a silent node would delay the calls behind it.
     fn open_stream_of(&self, lane: Lane) {
         if self.knows_streams {
-            self.streams[lane as usize].open(|frames| {
+            self.streams[lane as usize].open(self.stamp.as_ref(), |frames| {
                 // The connection ends with the stream.
                 let mut client =
                     client(&self.connect(lane, self.endpoint.clone().initial_stream_window_size(LANE_WINDOW_BYTES)));

@@ -25,6 +25,7 @@ use phoenixmldb_proto::internal::shard_request::Call;
 use phoenixmldb_proto::internal::{
     CallFrame, FragmentsRequest, FragmentsResponse, Reply, ReplyFrame, RoundRequest, ShardRequest,
 };
+use phoenixmldb_raft::dialer::Stamp;
 use prost::Message;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -93,9 +94,12 @@ impl CallStream {
         })
     }
 
-    /// Opens the stream in the background, if it is closed.
-    pub(super) fn open<Opening, Replies>(&self, connect: impl FnOnce(UnboundedReceiver<CallFrame>) -> Opening)
-    where
+    /// Opens the stream in the background, if it is closed. If it falls silent, that is reported to `stamp`.
+    pub(super) fn open<Opening, Replies>(
+        &self,
+        stamp: Option<&Stamp>,
+        connect: impl FnOnce(UnboundedReceiver<CallFrame>) -> Opening,
+    ) where
         Opening: Future<Output = Result<Replies, Status>> + Send + 'static,
         Replies: Stream<Item = Result<ReplyFrame, Status>> + Send + Unpin + 'static,
     {
@@ -107,7 +111,7 @@ impl CallStream {
         }
         *state = State::Opening;
         let (frames, outgoing) = unbounded();
-        tokio::spawn(run(Arc::downgrade(&self.0), frames, connect(outgoing)));
+        tokio::spawn(run(Arc::downgrade(&self.0), frames, stamp.cloned(), connect(outgoing)));
     }
 }
 
@@ -165,6 +169,7 @@ fn ping() -> CallFrame {
 async fn run<Replies>(
     state: Weak<Mutex<State>>,
     frames: UnboundedSender<CallFrame>,
+    stamp: Option<Stamp>,
     opening: impl Future<Output = Result<Replies, Status>>,
 ) where
     Replies: Stream<Item = Result<ReplyFrame, Status>> + Unpin,
@@ -211,7 +216,10 @@ async fn run<Replies>(
                     Verdict::Fine => {}
                     Verdict::Ping => sender(&state, &inboxes).into_iter().for_each(|frames| drop(frames.unbounded_send(ping()))),
                     Verdict::Idle => close(),
-                    Verdict::Dead => break,
+                    Verdict::Dead => {
+                        stamp.iter().for_each(Stamp::report_loss);
+                        break;
+                    }
                 }
             }
         }

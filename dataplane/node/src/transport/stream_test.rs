@@ -78,7 +78,7 @@ impl Link {
         let (close, closing) = oneshot::channel::<()>();
         let (cable, registration) = AbortHandle::new_pair();
         let stream = CallStream::default();
-        stream.open(|frames| {
+        stream.open(None, |frames| {
             let replies = serve(server.clone(), frames.map(Ok).boxed(), closing.map(drop).boxed());
             future::ok(stream::Abortable::new(replies, registration).boxed())
         });
@@ -190,7 +190,7 @@ async fn a_silent_stream_sends_nothing_until_a_call_and_then_breaks() {
     for gives_up in [false, true] {
         let calls = CallStream::default();
         let mut sent = None;
-        calls.open(|frames| {
+        calls.open(None, |frames| {
             sent = Some(frames);
             future::ok(stream::pending())
         });
@@ -212,7 +212,7 @@ async fn a_stream_that_cannot_be_opened_is_tried_again_after_a_pause() {
     let stream = CallStream::default();
     let mut attempts = 0;
     for pause_ms in [1, 1, STREAM_REOPEN_MS, 1] {
-        stream.open(|_| {
+        stream.open(None, |_| {
             attempts += 1;
             future::err::<stream::Empty<_>, _>(Status::unimplemented(""))
         });

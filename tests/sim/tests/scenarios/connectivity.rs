@@ -1,10 +1,13 @@
 //! Networks that fail between some nodes only, or in one direction only. The timestamp oracle is on the nodes 2 to 4.
 
 use crate::{LIMIT, coordinator, eventually, put, shard_of, with_cluster};
-use phoenixmldb_raft::testing::Setup;
+use phoenixmldb_raft::testing::{Setup, Weather};
+use phoenixmldb_sim::history::History;
 use phoenixmldb_sim::world::{CONTAINER, World};
-use phoenixmldb_types::{GroupId, ShardId};
+use phoenixmldb_sim::{ClusterConfig, in_simulated_time};
+use phoenixmldb_types::{GroupId, Settings, ShardId};
 use std::future::ready;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -60,6 +63,24 @@ fn a_cluster_restarts_with_slow_lookups_and_handshakes() {
         }
         let outside = coordinator(&world, 5);
         eventually(|| async { outside.put_document(put(CONTAINER, &name, "<b/>", true), LIMIT).await.ok() }).await;
+    });
+}
+
+#[test]
+fn leadership_is_handed_over_at_a_round_trip_of_300_ms() {
+    let wan = |settings: &mut Settings| {
+        settings.election_timeout_min_ms = 1_000;
+        settings.election_timeout_max_ms = 2_000;
+        settings.heartbeat_ms = 250;
+    };
+    in_simulated_time(1, async move {
+        let cluster = ClusterConfig { nodes: 5, settings: wan, ..ClusterConfig::default() };
+        let world = World::start(1, cluster, Arc::new(History::new(false))).await;
+        settle(&world).await;
+        world.network.set_weather(Weather { delay_ms: (150, 150), ..Weather::default() });
+        let group = world.leader_of(GroupId::shard(ShardId(0))).unwrap();
+        let other = group.status().voters.into_keys().find(|voter| *voter != 1).unwrap();
+        group.transfer_leader(other).await.unwrap();
     });
 }
 
