@@ -62,7 +62,7 @@ impl<'a> ShardRun<'a> {
         }
         let size = match self.reader.approximate_count()?.filter(|(_, bytes)| self.is_large_with(*bytes)) {
             Some(size) => size,
-            None => self.reader.count()?,
+            None => self.reader.count_with_hidden()?,
         };
         Ok(*self.size.get_or_init(|| size))
     }

@@ -277,6 +277,14 @@ impl QueryBudget {
         Ok(())
     }
 
+    /// Whether so many more bytes stay within the limits of the query and of its request. Unlike [`Self::hold`], it never
+    /// cancels the request, so it suits data that the query can do without.
+    pub fn has_room(&self, bytes: u64) -> bool {
+        let fits = |used: u64, max: u64| used.saturating_add(bytes) <= max;
+        fits(self.held_bytes().saturating_add(self.retained_bytes()), self.memory_bytes_max)
+            && phoenixmldb_memory::current().is_none_or(|request| fits(request.bytes(), request.bytes_max()))
+    }
+
     /// Bytes that are retained now; see [`Self::retain`].
     #[inline]
     pub fn retained_bytes(&self) -> u64 {

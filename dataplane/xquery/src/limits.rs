@@ -193,6 +193,15 @@ pub const INDEXED_SUBTREES_MAX: usize = 64;
 /// Indexes of the keys in predicates that an evaluation keeps, in indexes: one for each lookup in a typical loop.
 pub const KEYED_PREDICATES_MAX: usize = 16;
 
+/// Most keys that the items of a predicate may have on average to get an index, in keys: its size stays proportional to theirs.
+pub const KEYS_PER_ITEM_MAX: usize = 8;
+
+/// Memory that must be free for each item of a sequence before it is indexed, in bytes: the index takes about half of it.
+pub const INDEXED_ITEM_BYTES: u64 = 512;
+
+/// Inputs for which an expression in a function is cached, in inputs: enough for a loop that calls it with a few sequences in turn.
+pub const MEMO_CALLS_MAX: usize = 4;
+
 /// Cached expressions that may contain each other, in levels: each level analyzes everything below it.
 pub const MEMO_LEVELS_MAX: usize = 8;
 

@@ -65,6 +65,9 @@ fn ten_times_the_input_takes_at_most_fifteen_times_the_steps() {
         "return $r ! local:distance(value, $r/value)",
         "return local:walk(count($v), $v, 0)",
         "return filter($v, function($x) { $x > avg($v) })",
+        "return filter($v, function($x) { $x > sort($v)[count($v) idiv 2] })",
+        "return $v ! function($x, $all) { count($all[. > local:mean($all)]) + $x }(., $v)",
+        "for $x in $v return local:summary(sort($v))[@mean > $x]",
         "return sort($v, (), function($x) { abs($x - avg($v)) })",
         "for $x in $v return <share all='{ count(distinct-values($v)) }'>{ $x div sum($v) }</share>",
         "for $pass in 1 to 2 return count($v[. > avg($v)])",
@@ -77,6 +80,11 @@ fn ten_times_the_input_takes_at_most_fifteen_times_the_steps() {
         "for $x in $r return count($r[@id = $x/@id and value > 0])",
         "for $x in $v return $r[$x eq number(value)][1]/@id/string()",
         "for $x in distinct-values($v) return count($v[. = $x])",
+        "for $x in $r return count($r[value > 0][@site = ('s0', 's1') and @id = $x/@id])",
+        "for $i in 1 to count($v) return $v[. > 0][$i]",
+        "let $w := reverse($v) return $v ! (local:distance(., $v) + local:distance(., $w))",
+        "let $w := reverse($v) return for-each($v, function($x) { $x - local:mean($v) - local:mean($w) })",
+        "return $v[. > sum(for $y in $v return if ($y < 0) then error() else $y)]",
         "for tumbling window $w in $v start $x when $x > avg($v) return count($w)",
     ];
     let others = [
@@ -119,6 +127,12 @@ fn remembered_values_change_neither_identities_nor_errors() {
         ("let $r := //reading for $x in (1, 1, 1, 2) return $r[@id eq ('a', 'b')[position() <= $x]]", "error XPTY0004"),
         ("let $r := //reading return count(for $x in ('s0', 'r1', 's1', 'x') return $r[@* = ($x, 'r0')])", "44"),
         ("let $r := //reading return count(for $x in ('0', '00', 0, '0', -0e0) return $r[value = $x])", "4"),
+        ("count(for $n in 1 to 3 return $v[$n = (xs:integer(.) to 10000000000000)])", "3"),
+        (
+            "fold-left(1 to 40, 0, function($all, $x) { \
+             let $last := sum(for $k in 1 to 2 return subsequence($all, count($all))) return ($all, $last idiv 2 + 1) })[41]",
+            "40",
+        ),
         ("count((1, 2, 3, 'a')[. = $v])", "error XPTY0004"),
         ("count((-0e0, 0, 0.0, xs:untypedAtomic(' 0 '), xs:float(0), 0.5, xs:double('NaN'))[. = $v])", "5"),
         ("count((0, 0e0, '0', xs:untypedAtomic('0'), 0.0) ! index-of($v, .))", "3"),
@@ -131,13 +145,13 @@ fn remembered_values_change_neither_identities_nor_errors() {
 
 #[test]
 fn a_value_without_room_to_be_remembered_is_computed_again() {
-    let query = "let $v := (1 to 2000) ! (2 * .) return sum((1 to 3) ! reverse($v ! string())[. = '2'] ! 1)";
+    let query = "let $v := (1 to 2000) ! (2 * .) return sum(for $i in 1 to 3 return reverse($v)[$i])";
     let compiled = Query::compile(query, &Options::default(), &NoResolver).unwrap();
     let plain = Query::compile(query, &Options { optimize: false, ..Options::default() }, &NoResolver).unwrap();
     let mut context = context(readings(1));
     plain.run(&context).unwrap();
     context.budget = Arc::new(QueryBudget::default().with_memory(context.budget.peak_bytes()));
-    assert_eq!(compiled.run(&context).unwrap().single().unwrap().string_value().unwrap(), "3");
+    assert_eq!(compiled.run(&context).unwrap().single().unwrap().string_value().unwrap(), "11994");
 }
 
 #[test]

@@ -4,6 +4,7 @@ use crate::documents::request::DocumentRef;
 use crate::limits::{FAN_OUT_MAX, PAGE_ENTRIES_MAX};
 use crate::query::reader::{ClusterReader, Fetched};
 use crate::shards::splits::ask_successors;
+use crate::transactions::write_index::written_names;
 use futures::StreamExt;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{ContentWanted, PageRequest};
@@ -114,13 +115,11 @@ impl ClusterReader {
             names.extend(listed?);
         }
         names.retain(|name| !self.scope.writes.contains_key(&DocumentRef { container, name }.key()));
-        for (key, write) in self.scope.writes.iter().filter(|(key, _)| key.container == container.id) {
-            let Change::Put(put) = &write.change else { continue };
+        for name in written_names(&self.scope.writes, container.id, prefix) {
+            let key = DocumentRef { container, name }.key();
+            let Change::Put(put) = &self.scope.writes[&key].change else { continue };
             let shard = self.coordinator.router().locate_document(container, &key.name, put)?.id;
-            if put.media_type.is_some()
-                && key.name.as_str().starts_with(prefix)
-                && shards.iter().any(|listed| router.are_related(*listed, shard))
-            {
+            if put.media_type.is_some() && shards.iter().any(|listed| router.are_related(*listed, shard)) {
                 names.push(key.name.clone());
             }
         }

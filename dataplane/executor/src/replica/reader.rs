@@ -247,6 +247,11 @@ impl ShardReader {
         self.view()?.count()
     }
 
+    /// As [`Self::count`], for estimates: it takes no read for each document that the reader's transaction has changed.
+    pub(crate) fn count_with_hidden(&self) -> Result<DocumentsAndBytes> {
+        self.view()?.count_without(std::iter::empty())
+    }
+
     /// See [`VisibleVersions::list`]. It includes binary documents.
     pub fn list(
         self,
@@ -406,6 +411,10 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn count(&self) -> Result<DocumentsAndBytes> {
+        self.count_without(self.hidden())
+    }
+
+    fn count_without<'n>(&self, left_out: impl Iterator<Item = &'n DocumentName>) -> Result<DocumentsAndBytes> {
         let ShardReader { replica, container, folder, caches, .. } = self.reader;
         let tally = if self.reader.has_folder() {
             mvcc::tally_with_prefix(&*self.snapshot, replica.shard, *container, folder, replica.read_ts)
@@ -413,7 +422,7 @@ impl<'a> View<'a> {
             caches.counts.tally(&*self.snapshot, &replica.guard, self.reader.place(), replica.read_ts)
         };
         let mut tally = tally.map_err(failed)?;
-        for name in self.hidden() {
+        for name in left_out {
             let info = read::info(&*self.snapshot, replica.shard, *container, name, replica.read_ts).map_err(failed)?;
             tally.replace(info.as_ref(), None);
         }

@@ -31,9 +31,10 @@ body
           flwor
             join $1 where probe Eq key
               input
-                path
-                  root
-                  route Child::site/Child::closed_auctions/Child::closed_auction
+                cache per the document
+                  path
+                    root
+                    route Child::site/Child::closed_auctions/Child::closed_auction
               probe
                 path
                   $0
@@ -49,6 +50,7 @@ rewrites
   a loop with a comparison was rewritten as a join using a hash table
   3 steps were merged into one route through the path summary (2 times)
   2 steps were merged into one route through the path summary (3 times)
+  a loop-invariant expression is cached
 "#,
     );
 }

@@ -6,10 +6,10 @@
 use super::Evaluator;
 use super::context::Env;
 use super::loop_invariants::fingerprint;
-use super::search_indexes::{Recent, ValueIndex};
+use super::search_indexes::{Recent, ValueIndex, has_room_for_index};
 use crate::compile::dependencies;
 use crate::compile::plan::{FocusUse, Op, Plan, Predicate};
-use crate::limits::{HASHED_ITEMS_MIN, KEYED_PREDICATES_MAX};
+use crate::limits::{HASHED_ITEMS_MIN, KEYED_PREDICATES_MAX, KEYS_PER_ITEM_MAX};
 use phoenixmldb_xdm::atomic::compare;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Limit, Sequence, Tree};
@@ -42,9 +42,26 @@ pub(super) struct KeyIndex {
 
 pub(super) type KeyIndexes = Recent<Search, KeyIndex>;
 
-/// The test for equality that a predicate begins with.
+/// The conditions that all have to hold, as far as the predicates do not count positions.
+fn conjuncts(predicates: &[Predicate]) -> impl Iterator<Item = &Plan> {
+    let conditions = predicates.iter().map_while(|predicate| match predicate {
+        Predicate::Condition(plan) | Predicate::Lookup { condition: plan, .. } => Some(plan),
+        Predicate::Position(_) | Predicate::Last | Predicate::General(_) => None,
+    });
+    conditions.flat_map(|plan| if let Op::And(parts) = &plan.op { &parts[..] } else { std::slice::from_ref(plan) })
+}
+
+fn is_literal(plan: &Plan) -> bool {
+    match &plan.op {
+        Op::Sequence(parts) => parts.iter().all(|part| matches!(part.op, Op::Const(_))),
+        op => matches!(op, Op::Const(_)),
+    }
+}
+
+/// The first test for equality in some predicates whose value may change.
 #[derive(Clone, Copy)]
 struct Equality<'p> {
+    predicates: &'p [Predicate],
     plan: &'p Plan,
     left: &'p Plan,
     right: &'p Plan,
@@ -52,17 +69,22 @@ struct Equality<'p> {
 }
 
 impl<'p> Equality<'p> {
-    fn of(predicate: &'p Predicate) -> Option<Self> {
-        let (Predicate::Condition(plan) | Predicate::Lookup { condition: plan, .. }) = predicate else { return None };
-        let plan = if let Op::And(parts) = &plan.op { parts.first()? } else { plan };
-        let (Op::GeneralCompare(compare::Op::Eq, left, right, None)
-        | Op::ValueCompare(compare::Op::Eq, left, right, None)) = &plan.op
-        else {
-            return None;
-        };
-        // With a constant, the whole filter is remembered if it is repeated.
-        let varies = [left, right].iter().all(|side| !matches!(side.op, Op::Const(_)));
-        varies.then_some(Self { plan, left, right, is_general: matches!(plan.op, Op::GeneralCompare(..)) })
+    fn of(predicates: &'p [Predicate]) -> Option<Self> {
+        conjuncts(predicates).find_map(|plan| {
+            let (Op::GeneralCompare(compare::Op::Eq, left, right, None)
+            | Op::ValueCompare(compare::Op::Eq, left, right, None)) = &plan.op
+            else {
+                return None;
+            };
+            let varies = [left, right].iter().all(|side| !is_literal(side));
+            varies.then_some(Self {
+                predicates,
+                plan,
+                left,
+                right,
+                is_general: matches!(plan.op, Op::GeneralCompare(..)),
+            })
+        })
     }
 
     /// Whether the left side is the key. `None` unless one side depends only on the item, and the other not on it.
@@ -71,7 +93,11 @@ impl<'p> Equality<'p> {
         let is_key_left = right.focus == FocusUse::No;
         let (key, probe) = if is_key_left { (&left, &right) } else { (&right, &left) };
         let is_repeatable = [key, probe].iter().all(|side| side.pure && !side.fixed);
-        (is_repeatable && key.free.is_empty() && probe.focus == FocusUse::No).then_some(is_key_left)
+        // Conditions that depend only on the item have raised their errors in the first search.
+        let mut earlier =
+            conjuncts(self.predicates).take_while(|plan| !std::ptr::eq(*plan, self.plan)).map(dependencies);
+        let is_first = earlier.all(|found| found.free.is_empty() && found.pure && !found.fixed);
+        (is_first && is_repeatable && key.free.is_empty() && probe.focus == FocusUse::No).then_some(is_key_left)
     }
 }
 
@@ -84,15 +110,15 @@ fn unless_failed<T>(result: Result<T>) -> Result<Option<T>> {
 }
 
 impl Evaluator {
-    /// The items that may pass a predicate.
+    /// The items that may pass the predicates.
     pub(super) fn candidate_items(
         &mut self,
         items: Sequence,
-        predicate: &Predicate,
+        predicates: &[Predicate],
         env: &mut Env,
     ) -> Result<Sequence> {
         let is_long = items.len() >= HASHED_ITEMS_MIN && !matches!(items, Sequence::Range(..));
-        let Some(equality) = is_long.then(|| Equality::of(predicate)).flatten() else { return Ok(items) };
+        let Some(equality) = is_long.then(|| Equality::of(predicates)).flatten() else { return Ok(items) };
         let index = self.key_index(equality, Items::Sequence(fingerprint(&items)), || items.clone(), env)?;
         let Some(index) = index.filter(|index| index.items.as_ref().is_some_and(|known| known.is_same(&items))) else {
             return Ok(items);
@@ -103,16 +129,16 @@ impl Evaluator {
         })
     }
 
-    /// Of the rows that a route has reached, those that may pass a predicate.
+    /// Of the rows that a route has reached, those that may pass the predicates.
     pub(super) fn candidate_rows(
         &mut self,
         tree: &Arc<Tree>,
         rows: &[u32],
-        predicate: &Predicate,
+        predicates: &[Predicate],
         env: &mut Env,
     ) -> Result<Vec<u32>> {
         if rows.len() >= HASHED_ITEMS_MIN
-            && let ([first, .., last], Some(equality)) = (rows, Equality::of(predicate))
+            && let ([first, .., last], Some(equality)) = (rows, Equality::of(predicates))
             && let items = (Items::Rows { tree: tree.serial(), first: *first, last: *last, count: rows.len() })
             && let Some(index) = self.key_index(equality, items, || Sequence::nodes(tree, rows), env)?
             && let Some(places) = self.matching_places(&index, equality, env)?
@@ -151,19 +177,29 @@ impl Evaluator {
         all: Sequence,
         env: &mut Env,
     ) -> Result<Option<KeyIndex>> {
-        let Some(is_key_left) = equality.is_key_left() else { return Ok(None) };
+        let Some(is_key_left) = equality.is_key_left().filter(|_| has_room_for_index(&self.dynamic.budget, &all))
+        else {
+            return Ok(None);
+        };
         let key = if is_key_left { equality.left } else { equality.right };
-        let (mut keys, mut owners, mut place) = (Vec::new(), Vec::new(), 0);
+        let keys_max = all.len().saturating_mul(KEYS_PER_ITEM_MAX);
+        let (mut keys, mut owners, mut place, mut is_too_large) = (Vec::new(), Vec::new(), 0, false);
         let held = self.dynamic.budget.held_bytes();
         let evaluated = self.for_each_focus(&all, env, |this, env| {
-            keys.extend(this.eval(key, env)?.atomize()?);
-            this.dynamic.budget.shrink_to(held);
-            owners.resize(keys.len(), place);
-            place += 1;
+            if !is_too_large {
+                let value = this.eval(key, env)?;
+                // The length is checked first, because a range takes no memory until it is atomized.
+                is_too_large = keys.len().saturating_add(value.len()) > keys_max;
+                keys.extend(if is_too_large { Vec::new() } else { value.atomize()? });
+                this.dynamic.budget.shrink_to(held);
+                owners.resize(keys.len(), place);
+                place += 1;
+            }
             Ok(())
         });
         // A value comparison fails for an item with several keys.
         if unless_failed(evaluated)?.is_none()
+            || is_too_large
             || !equality.is_general && owners.windows(2).any(|pair| pair[0] == pair[1])
         {
             return Ok(None);

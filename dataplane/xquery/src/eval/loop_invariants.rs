@@ -4,7 +4,7 @@ use super::Evaluator;
 use super::context::{Env, Focus};
 use crate::compile::plan::{Builtin, FocusUse, Memo, Plan, Reuse, Slot};
 use crate::functions::signature::Depends;
-use crate::limits::{HASHED_ITEMS_MIN, INDEXED_NODES_MIN, SORTED_MEMO_BYTES_MAX};
+use crate::limits::{HASHED_ITEMS_MIN, INDEXED_NODES_MIN, MEMO_CALLS_MAX, SORTED_MEMO_BYTES_MAX};
 use hashbrown::HashMap;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Atomic, Function, Item, Sequence, size};
@@ -26,14 +26,18 @@ pub(super) struct Remembered {
 #[derive(Clone, Default)]
 pub(crate) struct MemoState {
     latest: Option<Remembered>,
-    /// For [`Reuse::NextCall`]: the fingerprint of the last inputs. Holding the inputs themselves would keep a function from
-    /// extending them in place.
-    seen: Option<u64>,
+    /// For [`Reuse::NextCall`]: the fingerprints of the last inputs, the oldest first. Those that have come twice have a value.
+    calls: Vec<(u64, Option<Remembered>)>,
 }
 
 impl MemoState {
     pub(super) fn retained_bytes(&self) -> u64 {
-        self.latest.as_ref().map_or(0, |known| known.retained_bytes)
+        let values = self.calls.iter().filter_map(|(_, known)| known.as_ref()).chain(&self.latest);
+        values.map(|known| known.retained_bytes).sum()
+    }
+
+    fn call(&mut self, inputs: u64) -> Option<&mut Option<Remembered>> {
+        self.calls.iter_mut().find(|(known, _)| *known == inputs).map(|(_, known)| known)
     }
 }
 
@@ -160,11 +164,21 @@ impl Evaluator {
         {
             return Ok(known.value.clone());
         }
-        let outdated = self.memos[memo.id].latest.take();
+        let state = &mut self.memos[memo.id];
+        let outdated = match state.call(inputs) {
+            Some(known) if known.as_ref().is_some_and(|known| is_valid(&known)) => {
+                return Ok(known.as_ref().map(|known| known.value.clone()).unwrap_or_default());
+            }
+            Some(known) => known.take(),
+            None if memo.reuse == Reuse::NextCall => {
+                let oldest = (state.calls.len() == MEMO_CALLS_MAX).then(|| state.calls.remove(0));
+                state.calls.push((inputs, None));
+                self.forget(oldest.and_then(|(_, known)| known));
+                return self.eval(plan, env);
+            }
+            None => state.latest.take(),
+        };
         self.forget(outdated);
-        if memo.reuse == Reuse::NextCall && self.memos[memo.id].seen.replace(inputs) != Some(inputs) {
-            return self.eval(plan, env);
-        }
         let (held, effects) = (self.dynamic.budget.held_bytes(), self.effects);
         let value = self.eval(plan, env)?;
         // The value outlives the tuple that it was made for. Without room for that, it is computed again.
@@ -182,10 +196,28 @@ impl Evaluator {
             Some(Some(sorted)) if memo.reuse == Reuse::SortedPass && outlasts_its_pass(&known) => {
                 sorted.insert(sorted_key, known)
             }
-            Some(_) | None => self.memos[memo.id].latest.replace(known),
+            Some(_) | None => match self.memos[memo.id].call(inputs) {
+                Some(place) => place.replace(known),
+                None => self.memos[memo.id].latest.replace(known),
+            },
         };
         self.forget(replaced);
         Ok(value)
+    }
+
+    /// Forgets what was computed from a sequence that is about to be extended, which would otherwise have to be copied.
+    pub(super) fn forget_memos_of(&mut self, items: &Sequence) {
+        // A sequence this short is copied as fast.
+        if items.len() < self.memos.len().max(HASHED_ITEMS_MIN) {
+            return;
+        }
+        let places = self
+            .memos
+            .iter_mut()
+            .flat_map(|state| state.calls.iter_mut().map(|(_, known)| known).chain([&mut state.latest]));
+        let holding =
+            places.filter_map(|place| place.take_if(|known| known.slots.iter().any(|input| input.is_same(items))));
+        self.dynamic.budget.release(holding.map(|known| known.retained_bytes).sum());
     }
 
     fn forget(&self, known: Option<Remembered>) {

@@ -171,8 +171,11 @@ impl Evaluator {
             Op::Position => Sequence::from(Atomic::count(env.focus.as_ref().ok_or_else(no_context_item)?.position)),
             Op::Last => Sequence::from(Atomic::count(env.focus.as_ref().ok_or_else(no_context_item)?.size)),
             Op::Sequence(parts) => {
-                let parts = parts.iter().map(|part| self.eval(part, env)).collect::<Result<Vec<_>>>()?;
-                self.concat(parts)?
+                let values = parts.iter().map(|part| self.eval(part, env)).collect::<Result<Vec<_>>>()?;
+                if let [Plan { op: Op::Take(_), .. }, ..] = &parts[..] {
+                    self.forget_memos_of(&values[0]);
+                }
+                self.concat(values)?
             }
             Op::Let(slot, declared, value, body) => {
                 let value = self.eval(value, env)?;

@@ -284,10 +284,7 @@ impl Evaluator {
 
     /// Filters a sequence of any items: `base[p1][p2]`.
     pub(crate) fn filter(&mut self, base: Sequence, predicates: &[Predicate], env: &mut Env) -> Result<Sequence> {
-        let base = match predicates.first() {
-            Some(first) => self.candidate_items(base, first, env)?,
-            None => base,
-        };
+        let base = self.candidate_items(base, predicates, env)?;
         if let [Predicate::Condition(_), Predicate::Position(1)] = predicates {
             return self.first_match(&base, &predicates[..1], env);
         }

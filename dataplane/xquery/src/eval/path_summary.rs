@@ -544,11 +544,10 @@ impl Evaluator {
                         rest = behind;
                         found
                     }
-                    None => self.candidate_rows(tree, rows, &predicates[0], env)?,
+                    None => self.candidate_rows(tree, rows, predicates, env)?,
                 }
             }
-            [first, ..] => self.candidate_rows(tree, rows, first, env)?,
-            [] => rows.to_vec(),
+            _ => self.candidate_rows(tree, rows, predicates, env)?,
         };
         for predicate in rest {
             kept = match predicate {

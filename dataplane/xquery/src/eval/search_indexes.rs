@@ -4,12 +4,14 @@
 use super::Evaluator;
 use super::loop_invariants::fingerprint;
 use crate::compile::plan::SharedCollation;
-use crate::limits::{HASHED_ITEMS_MIN, HASHED_SEQUENCES_MAX, INDEXED_NODES_MIN, INDEXED_SUBTREES_MAX};
+use crate::limits::{
+    HASHED_ITEMS_MIN, HASHED_SEQUENCES_MAX, INDEXED_ITEM_BYTES, INDEXED_NODES_MIN, INDEXED_SUBTREES_MAX,
+};
 use hashbrown::HashMap;
 use phoenixmldb_xdm::atomic::{compare, parse_double};
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::types::{ItemType, SequenceType};
-use phoenixmldb_xdm::{Atomic, Node, Sequence, Str, Tree};
+use phoenixmldb_xdm::{Atomic, Node, QueryBudget, Sequence, Str, Tree};
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
@@ -103,6 +105,11 @@ fn is_long(values: &Sequence) -> bool {
     matches!(values, Sequence::Many(_) | Sequence::Nodes(..)) && values.len() >= HASHED_ITEMS_MIN
 }
 
+/// An index is optional, so a query that is short of memory does without it.
+pub(super) fn has_room_for_index(budget: &QueryBudget, items: &Sequence) -> bool {
+    budget.has_room((items.len() as u64).saturating_mul(INDEXED_ITEM_BYTES))
+}
+
 /// Is equal for all numbers and texts that any comparison by codepoints finds equal.
 #[derive(PartialEq, Eq, Hash)]
 enum Bucket {
@@ -176,7 +183,9 @@ impl ValueIndex {
 impl Evaluator {
     /// The index of a long sequence that has been searched before.
     pub(crate) fn value_index(&mut self, values: &Sequence) -> Option<Arc<ValueIndex>> {
-        self.search_indexes.values.of_sequence(values, || ValueIndex::new(values.atomize().ok()?))
+        let budget = &self.dynamic.budget;
+        let build = || has_room_for_index(budget, values).then(|| ValueIndex::new(values.atomize().ok()?)).flatten();
+        self.search_indexes.values.of_sequence(values, build)
     }
 
     /// Evaluates a general comparison by the index of its long side. `None`: the values have to be compared in pairs.

@@ -5,11 +5,11 @@
 //! comparison, but never gives a wrong result. Expressions stay in their place, so one that is never reached raises no
 //! error. New nodes are not remembered, because every evaluation has to make its own.
 
-use super::Rewriter;
 use super::dependencies::dependencies;
 use super::variation::{Cost, Facts, Frame, slot_bit, survey};
 use super::visit::children_mut;
-use crate::compile::plan::{Calling, Memo, Op, Plan, Reuse};
+use super::{Rewriter, bottom_up};
+use crate::compile::plan::{Calling, Memo, Op, Plan, Predicate, Reuse};
 use crate::limits::MEMO_LEVELS_MAX;
 use crate::stack::deeper;
 use phoenixmldb_xdm::types::ItemType;
@@ -23,8 +23,8 @@ struct Repetition {
     others: u64,
     /// The number of remembered expressions around it.
     levels: usize,
-    /// It is part of a remembered expression that may stop before it has evaluated all of this one.
-    may_be_cut_short: bool,
+    /// It is the operand of a remembered expression that takes the items of a loop one by one, and may stop early.
+    is_streamed: bool,
 }
 
 struct Marker<'r> {
@@ -35,10 +35,22 @@ struct Marker<'r> {
 
 impl Rewriter {
     pub(super) fn remember_invariants(&mut self, body: &mut Plan, frame: Frame) {
+        bottom_up(body, &mut separate_position);
         let facts = survey(body, frame).into_iter();
         let others = if matches!(frame, Frame::Function { .. }) { u64::MAX } else { 0 };
-        let around = Repetition { depth: 0, others, levels: 0, may_be_cut_short: false };
+        let around = Repetition { depth: 0, others, levels: 0, is_streamed: false };
         Marker { rewriter: self, frame, facts }.mark(body, 0, around);
+    }
+}
+
+/// Rewrites `$items[condition][$n]` as `($items[condition])[$n]`, whose first part can be remembered by itself.
+fn separate_position(plan: &mut Plan) {
+    if let Op::Filter(base, predicates) = &mut plan.op
+        && let [_, .., Predicate::General(_)] = &predicates[..]
+    {
+        let first = predicates.drain(..predicates.len() - 1).collect();
+        let items = std::mem::replace(&mut **base, Plan::from(Op::Position));
+        **base = Plan { op: Op::Filter(Box::new(items), first), span: plan.span };
     }
 }
 
@@ -49,18 +61,21 @@ impl Marker<'_> {
             return;
         }
         if facts.place.depth > parent_depth {
-            (around.depth, around.may_be_cut_short) = (facts.place.depth, false);
+            (around.depth, around.is_streamed) = (facts.place.depth, false);
         }
         let reuse = self.reuse(&plan.op, &facts, around);
         if reuse.is_some() {
             around.levels += 1;
-            around.may_be_cut_short = true;
             // The parts of a value that may turn out to be new each time need their own.
             if !is_uncertain(&facts) {
                 (around.depth, around.others) = (facts.inputs.depth(), facts.inputs.others);
             }
         }
-        around.may_be_cut_short &= !matches!(plan.op, Op::CallUser(..) | Op::CallDynamic(..) | Op::CallBuiltin(..));
+        around.is_streamed = match &plan.op {
+            Op::Count(_) | Op::Exists(..) => reuse.is_some(),
+            Op::CallBuiltin(builtin, ..) => reuse.is_some() && builtin.calling == Calling::Sums,
+            op => around.is_streamed && matches!(op, Op::Sequence(_) | Op::Flwor(..)),
+        };
         deeper(|| children_mut(&mut plan.op, &mut |child, _| self.mark(child, facts.place.depth, around)));
         let Some(reuse) = reuse else { return };
         let memo = Memo { id: self.rewriter.done.memos, reuse, is_checked: facts.is_impure };
@@ -88,7 +103,7 @@ impl Marker<'_> {
             if !is_candidate
                 || gives_new_nodes
                 || holds_documents
-                || around.may_be_cut_short
+                || around.is_streamed && matches!(op, Op::Flwor(..))
                 || self.frame == Frame::Template
             {
                 return None;

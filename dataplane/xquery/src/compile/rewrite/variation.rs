@@ -180,7 +180,8 @@ impl Survey {
             cost: own_cost,
             own_cost,
             is_impure: !own.pure,
-            is_fixed: own.fixed,
+            // An evaluation that has failed is never remembered.
+            is_fixed: own.fixed && !matches!(&plan.op, Op::CallBuiltin(builtin, ..) if builtin.entry.local == "error"),
             constructs: matches!(plan.op, Op::Construct(..)),
             reads_shards: matches!(plan.op, Op::Scan(_) | Op::Prefetch(_) | Op::Choose(_) | Op::Deliver(_)),
             is_recursive: matches!((&plan.op, self.frame), (Op::CallUser(called, _), Frame::Function { index, .. })
