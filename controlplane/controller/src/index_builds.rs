@@ -92,9 +92,10 @@ fn view(
         Vec::from_iter(new.filter(|index| index.since > changes.built || lacks_directory(index.definition.name())));
     let (canceled, running): (Vec<_>, Vec<_>) = new.iter().partition(|index| container.is_build_canceled(index));
     let is_canceled = running.is_empty() && !canceled.is_empty();
-    // Both parts of a global index have to pass every document.
+    // The local part of a global index passes every document, and then its directory does. Each counts for half.
     let counted = unbuilt.clone().filter(|directory| is_canceled || directory.state == DirectoryState::Building);
-    done = counted.map(|directory| directory.documents_done).fold(done, u64::min);
+    done =
+        counted.map(|directory| directory.documents_done.min(all)).min().map_or(done, |entered| done.midpoint(entered));
     for part in building_directories(container).flat_map(|one| &one.parts).filter(|part| part.finished_at.is_none()) {
         let Some(shard) = state.shards.locate(part.range.first) else { continue };
         let group = format!("shard {}", shard.id);

@@ -134,7 +134,10 @@ pub fn change_container(
             let is_resumed = |known: &ValueDirectory| is_chosen(known) && value_directories::is_canceled(known);
             if goes_on || container.index_changes.directories.iter().any(is_resumed) {
                 // Writes have not maintained a canceled directory, so its build begins again.
-                value_directories::rebuild(container, is_resumed, rules, now_ms);
+                let has_failed = |known: &ValueDirectory| {
+                    rules.cancels_directories() && is_chosen(known) && matches!(known.state, DirectoryState::Failed(_))
+                };
+                value_directories::rebuild(container, |known| is_resumed(known) || has_failed(known), rules, now_ms);
                 container.index_changes.is_cancelled = false;
             } else {
                 value_directories::rebuild(container, is_chosen, rules, now_ms);

@@ -25,6 +25,7 @@ use crate::spill_space::SpillSpace;
 use crate::stylesheet_cache::StylesheetCache;
 use crate::transactions::attempt::RecentConflicts;
 use crate::transactions::table::TransactionTable;
+use crate::value_directories::budget::EntryAdmission;
 use phoenixmldb_access::{Call, Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::kept_trees::KeptTrees;
@@ -83,6 +84,7 @@ struct Shared {
     slow_queries: Arc<SlowQueries>,
     shape_statistics: Arc<ShapeStatistics>,
     snapshot_pins: Arc<SnapshotPins>,
+    entry_admission: Arc<EntryAdmission>,
     compiled_queries: Arc<QueryCache<CompiledQuery>>,
     stylesheet_cache: Arc<StylesheetCache>,
     fragment_plans: Arc<QueryCache<Arc<FragmentPlan>>>,
@@ -113,6 +115,7 @@ impl Coordinator {
             slow_queries: Arc::default(),
             shape_statistics: Arc::default(),
             snapshot_pins: Arc::default(),
+            entry_admission: Arc::default(),
             compiled_queries: Arc::default(),
             stylesheet_cache: Arc::default(),
             fragment_plans: Arc::default(),
@@ -354,6 +357,10 @@ impl Coordinator {
 
     pub(crate) fn transaction_bytes_max(&self) -> u64 {
         self.shared.transaction_bytes_max
+    }
+
+    pub(crate) fn entry_admission(&self) -> &EntryAdmission {
+        &self.shared.entry_admission
     }
 
     #[must_use]

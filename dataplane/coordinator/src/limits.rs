@@ -587,10 +587,10 @@ pub const ENTRY_MEMORY_SHARE: u64 = 2;
 pub const WRITE_ENTRIES_MAX: usize = 1 << 18;
 
 /// Old and new values that a commit may hold for each entry that it may change, in values: one takes a tenth of the memory.
-pub const HELD_VALUES_PER_ENTRY: usize = 4;
+pub const HELD_VALUES_FACTOR: usize = 4;
 
 /// Pages of a build that fit into the entries of one commit, in pages: a node also applies those of the other nodes.
-pub const PAGES_PER_ENTRY_BUDGET: usize = 4;
+pub const PAGE_BUDGET_FACTOR: usize = 4;
 
 /// Entries from which they are read in batches, in entries: a single read can be served by a follower.
 pub const BATCHED_ENTRY_READS_MIN: usize = 8;
@@ -616,7 +616,7 @@ pub const NARROW_STALE_ATTEMPTS_MAX: usize = 3;
 pub const BUILD_REPORT_MS: u64 = 5_000;
 
 /// Nodes that may each report so often, in nodes. More nodes wait longer.
-pub const BUILD_REPORTING_NODES: u64 = 4;
+pub const BUILD_REPORTING_NODES_MAX: u64 = 4;
 
 /// Longest time between the reports of one node, in milliseconds: below the time for which a client waits for progress.
 pub const BUILD_REPORT_MS_MAX: u64 = 20_000;

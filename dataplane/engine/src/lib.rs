@@ -386,6 +386,24 @@ impl Snapshot for RocksSnapshot<'_> {
     fn scan_backwards(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_> {
         self.pairs(cf, range, IteratorMode::End)
     }
+
+    fn first_versions(&self, ranges: &[Range<Vec<u8>>]) -> Result<Vec<Option<(Bytes, Bytes)>>, KvError> {
+        let mut options = ReadOptions::default();
+        options.set_prefix_same_as_start(true);
+        let mut iterator = self.snapshot.raw_iterator_cf_opt(&self.families[Cf::Write as usize], options);
+        let mut all = Vec::with_capacity(ranges.len());
+        for range in ranges {
+            if !keyspace::is_of_one_document(range) {
+                all.push(self.scan(Cf::Write, range.clone()).next().transpose()?);
+                continue;
+            }
+            iterator.seek(&range.start);
+            iterator.status().map_err(self.engine.failed_since(self.erasures, "scanning"))?;
+            let first = iterator.item().filter(|(key, _)| **key < range.end[..]);
+            all.push(first.map(|(key, value)| (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value))));
+        }
+        Ok(all)
+    }
 }
 
 impl RocksSnapshot<'_> {
@@ -424,6 +442,24 @@ mod tests {
             batch.put(Cf::Meta, vec![key], vec![value]);
         }
         batch
+    }
+
+    #[test]
+    fn the_first_versions_of_many_documents_are_those_of_each() {
+        use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
+        let folder = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(&folder.path().join("datadb")).unwrap();
+        let document = |name: &str| keyspace::document(ShardId(1), ContainerId(1), &DocumentName::parse(name).unwrap());
+        for (name, at) in [("a", 1), ("ab", 2), ("c", 9), ("a", 3), ("a", 7)] {
+            engine.flush().unwrap();
+            let mut batch = Batch::default();
+            batch.put(Cf::Write, keyspace::version(&document(name), Timestamp(at.into())), vec![at]);
+            engine.write(batch).unwrap();
+        }
+        let ranges = ["c", "a", "aa", "ab", "b", "a"].map(|name| keyspace::versions(&document(name), Timestamp(5)));
+        let found = engine.snapshot().first_versions(&ranges).unwrap();
+        let found = Vec::from_iter(found.into_iter().map(|first| first.map(|(_, value)| value[0])));
+        assert_eq!(found, [None, Some(3), None, Some(2), None, Some(3)]);
     }
 
     fn keys(engine: &RocksEngine, range: Range<Vec<u8>>) -> Vec<u8> {

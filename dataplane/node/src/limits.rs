@@ -294,6 +294,10 @@ pub const SEED_LEADER_SEARCH_MS: u64 = 5_000;
 /// replicas are assigned a few at a time.
 pub const STAGED_BACKUP_IDLE_MS_MAX: u64 = 600_000;
 
+/// Expired documents that are deleted at the same time in a container with a global index, in documents: each can release a
+/// thousand entries.
+pub const EXPIRY_INDEXED_DOCUMENTS: usize = 8;
+
 /// Disk space that the build of a global index takes for a document with one value, in bytes: its entry and its posting, each in
 /// the log and in the database.
 pub const BUILD_DISK_BYTES_PER_DOCUMENT: u64 = 512;

@@ -1,4 +1,4 @@
-//! Frees the disk space and cache memory of deleted containers, and the disk space of dropped value directories and of replicas that
+//! Frees the disk space and cache memory of deleted containers, and the disk space of dropped indexes and of replicas that
 //! have moved away.
 //!
 //! The deleted key ranges are derived from the state of each shard, so a restart does not lose track of them.
@@ -12,7 +12,7 @@ use phoenixmldb_runtime::jobs::{Failure, Job, Next};
 use phoenixmldb_shard::{containers, value_directories};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::{Cf, KvError};
-use phoenixmldb_types::{ClusterMap, ContainerId, ShardId};
+use phoenixmldb_types::{ClusterMap, ContainerId, IndexKey, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::PathBuf;
@@ -43,16 +43,33 @@ pub(crate) fn key_ranges(shard: ShardId, runs: &[Range<ContainerId>]) -> Vec<Ran
 }
 
 fn garbage_in(engine: &dyn Engine, ranges: &[Range<Vec<u8>>]) -> Vec<Garbage> {
-    let mut found = Vec::new();
-    for keys in ranges {
-        for cf in keyspace::BY_CONTAINER {
-            let bytes = engine.stored_bytes(cf, keys);
-            if bytes >= RECLAIMED_BYTES_MIN {
-                found.push(Garbage { cf, keys: keys.clone(), bytes });
-            }
-        }
+    ranges.iter().flat_map(|keys| keyspace::BY_CONTAINER.map(|cf| garbage_of(engine, cf, keys))).flatten().collect()
+}
+
+fn garbage_of(engine: &dyn Engine, cf: Cf, keys: &Range<Vec<u8>>) -> Option<Garbage> {
+    let bytes = engine.stored_bytes(cf, keys);
+    (bytes >= RECLAIMED_BYTES_MIN).then(|| Garbage { cf, keys: keys.clone(), bytes })
+}
+
+/// The postings that lie before, between and after those of the local indexes that a container still has on the shard.
+fn dropped_postings(engine: &dyn Engine, shard: ShardId, container: ContainerId) -> Result<Vec<Garbage>, KvError> {
+    let (prefix, mut rest) = (keyspace::container(shard, container), keyspace::container_range(shard, container));
+    if garbage_of(engine, Cf::Index, &rest).is_none() {
+        return Ok(Vec::new());
     }
-    found
+    let (view, mut found) = (engine.snapshot(), Vec::new());
+    while let Some(pair) = view.scan(Cf::Index, rest.clone()).next() {
+        let (key, _) = pair?;
+        // The key of an index follows the container, and then a kind, which is never 0xFF.
+        let start = key[..key.len().min(prefix.len() + size_of::<IndexKey>())].to_vec();
+        let used = start.clone()..[&start[..], &[u8::MAX]].concat();
+        if used.end[..] <= key[..] {
+            return Err(KvError::damaged("posting", "unknown kind"));
+        }
+        found.extend(garbage_of(engine, Cf::Index, &(std::mem::replace(&mut rest.start, used.end)..used.start)));
+    }
+    found.extend(garbage_of(engine, Cf::Index, &rest));
+    Ok(found)
 }
 
 /// Frees disk space in the background.
@@ -95,7 +112,7 @@ impl DiskReclaimer {
         Ok(garbage.iter().all(|one| stored_bytes(one) < RECLAIMED_BYTES_MIN))
     }
 
-    fn removed_directories(&self, map: &ClusterMap, shard: ShardId) -> Result<Vec<Garbage>, KvError> {
+    fn dropped_indexes(&self, map: &ClusterMap, shard: ShardId) -> Result<Vec<Garbage>, KvError> {
         let view = self.engine.snapshot();
         let mut ranges = Vec::new();
         // Each step of a directory raises the revision.
@@ -105,7 +122,11 @@ impl DiskReclaimer {
                 ranges.extend(value_directories::unused_ranges(&*view, shard, container.id)?);
             }
         }
-        Ok(garbage_in(&*self.engine, &ranges))
+        let mut garbage = garbage_in(&*self.engine, &ranges);
+        for container in map.stored_containers().filter(|container| !container.index_changes.is_none()) {
+            garbage.extend(dropped_postings(&*self.engine, shard, container.id)?);
+        }
+        Ok(garbage)
     }
 
     /// Lists the garbage of all shards, and releases the logs of those that have lost a container.
@@ -115,7 +136,7 @@ impl DiskReclaimer {
         for shard in (0..map.shards.numbers_used()).map(ShardId) {
             let runs = deleted_containers(&*self.engine, shard)?;
             let mut garbage = garbage_in(&*self.engine, &key_ranges(shard, &runs));
-            garbage.extend(self.removed_directories(map, shard)?);
+            garbage.extend(self.dropped_indexes(map, shard)?);
             let has_new_deletion = !is_first_search && self.deleted.get(&shard) != Some(&runs);
             self.deleted.insert(shard, runs);
             if let Ok(group) = self.replicas.group(shard) {

@@ -1,7 +1,8 @@
 //! Adds the entries that the build of a [value directory](phoenixmldb_types::value_directory) has found, and removes a whole directory.
 //!
-//! A build adds only entries of which the shard has no trace. No write has claimed or released such a value since the build read its
-//! document, so the entry needs no transaction. A transaction that has found the entry missing meets a newer version, and conflicts.
+//! A build adds only entries of which the shard has no trace. No write has claimed such a value since the build read its document, so
+//! the entry needs no transaction. A transaction that has found the entry missing meets a newer version, and conflicts. If the
+//! document has lost the value meanwhile, the entry dangles, which is harmless.
 
 use crate::change::{Change, WriteOp};
 use crate::meta::raise_last_commit;
@@ -30,12 +31,13 @@ pub(crate) fn enter(
         return Ok(Outcome::Refused(Refusal::Expired));
     }
     let locks = overlay.scan(Cf::Lock, keyspace::container_range(shard, container));
-    let locked = locks.map(|pair| Ok(pair?.0.to_vec())).collect::<Result<BTreeSet<_>, KvError>>()?;
+    let mut taken = locks.map(|pair| Ok(pair?.0.to_vec())).collect::<Result<BTreeSet<_>, KvError>>()?;
     let mut counted = tally::newest(overlay, shard, container)?;
     let mut changes = Vec::with_capacity(ops.len());
-    for op in ops {
-        let entry = keyspace::document(shard, container, &op.name);
-        let is_unwritten = !locked.contains(&entry) && mvcc::record_at(overlay, &entry, Timestamp::MAX)?.is_none();
+    let entries = Vec::from_iter(ops.iter().map(|op| keyspace::document(shard, container, &op.name)));
+    let newest = mvcc::records_at(overlay, &entries, Timestamp::MAX)?;
+    for ((op, entry), newest) in ops.iter().zip(entries).zip(newest) {
+        let is_unwritten = newest.is_none() && !taken.contains(&entry);
         let existed = match &op.change {
             // An entry has no postings, columns or earlier version, so its record is all that has to be published.
             Change::Put(content) if is_unwritten && content.references.is_none() => {
@@ -45,6 +47,7 @@ pub(crate) fn enter(
                     counted.replace(None, Some(&info));
                 }
                 overlay.put(Cf::Write, keyspace::version(&entry, commit_ts), Record::Put(info).encode());
+                taken.insert(entry);
                 false
             }
             Change::Put(_) | Change::Delete | Change::Expire => true,

@@ -141,6 +141,12 @@ pub trait Snapshot: Send + Sync {
     fn scan_backwards(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_> {
         Box::new(self.scan(cf, range).collect::<Vec<_>>().into_iter().rev())
     }
+
+    /// The first pair of [`Cf::Write`] in each range, which has the versions of one document. A database replaces this if beginning
+    /// a scan costs more than the search.
+    fn first_versions(&self, ranges: &[Range<Vec<u8>>]) -> Result<Vec<Option<(Bytes, Bytes)>>, KvError> {
+        ranges.iter().map(|range| self.scan(Cf::Write, range.clone()).next().transpose()).collect()
+    }
 }
 
 /// One operation of a batch.
@@ -235,6 +241,17 @@ impl<'a> Overlay<'a> {
 }
 
 impl Snapshot for Overlay<'_> {
+    fn first_versions(&self, ranges: &[Range<Vec<u8>>]) -> Result<Vec<Option<(Bytes, Bytes)>>, KvError> {
+        let mut all = self.base.first_versions(ranges)?;
+        for (range, first) in ranges.iter().zip(&mut all) {
+            let mut changed = self.changed.range((Cf::Write, range.start.clone())..(Cf::Write, range.end.clone()));
+            if changed.next().is_some() || first.as_ref().is_some_and(|(key, _)| self.is_cleared(Cf::Write, key)) {
+                *first = self.scan(Cf::Write, range.clone()).next().transpose()?;
+            }
+        }
+        Ok(all)
+    }
+
     fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, KvError> {
         match self.changed.get(&(cf, key.to_vec())) {
             Some(value) => Ok(value.clone()),

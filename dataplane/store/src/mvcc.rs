@@ -44,6 +44,19 @@ pub fn record_at(snapshot: &dyn Snapshot, document: &[u8], at: Timestamp) -> Res
     Record::decode(&value, keyspace::split_version(&key)?.1).map(Some)
 }
 
+/// [`record_at`] for many documents.
+pub fn records_at(
+    snapshot: &dyn Snapshot,
+    documents: &[Vec<u8>],
+    at: Timestamp,
+) -> Result<Vec<Option<Record>>, KvError> {
+    let ranges = Vec::from_iter(documents.iter().map(|document| keyspace::versions(document, at)));
+    let found = snapshot.first_versions(&ranges)?.into_iter();
+    found
+        .map(|first| first.map(|(key, value)| Record::decode(&value, keyspace::split_version(&key)?.1)).transpose())
+        .collect()
+}
+
 /// The version with exactly this commit timestamp; `None` if there is none, or it is a deletion.
 pub fn version(snapshot: &dyn Snapshot, document: &[u8], commit_ts: Timestamp) -> Result<Option<VersionInfo>, KvError> {
     let record = snapshot.get(Cf::Write, &keyspace::version(document, commit_ts))?;

@@ -395,6 +395,10 @@ impl Snapshot for ResidentSnapshot<'_> {
     fn scan_backwards(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_> {
         self.counted().scan_backwards(cf, range)
     }
+
+    fn first_versions(&self, ranges: &[Range<Vec<u8>>]) -> Result<Vec<Option<(Bytes, Bytes)>>, KvError> {
+        self.counted().first_versions(ranges)
+    }
 }
 
 struct Latest<'a> {

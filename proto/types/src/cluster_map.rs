@@ -239,7 +239,7 @@ impl MapContainer {
     #[must_use]
     pub fn is_build_canceled(&self, index: &DeclaredIndex) -> bool {
         let state = self.directory_of(index.definition.name()).map(|directory| &directory.state);
-        let is_unfinished = index.since > self.index_changes.built || state == Some(&DirectoryState::Building);
+        let is_unfinished = index.since > self.index_changes.built;
         state == Some(&DirectoryState::Canceled) || self.index_changes.is_cancelled && is_unfinished
     }
 

@@ -215,10 +215,10 @@ async fn outdated_indexes_and_columns_are_unused_and_say_so(client: &Client, at:
     let plan = ok(&cli(at, &["query", "--explain", "sum(collection('items')/map[id > 7]/id)"]));
     assert!(plan.contains("index id, which is outdated") && plan.contains("the columns are outdated"), "{plan}");
 
-    // Document 7 has no entries for its items yet, and must not release that of another document.
+    // An outdated directory releases and claims the entries of its own format.
     let seventh = client.get_document("items", "7.json", Consistency::Strong).await.unwrap().content;
-    client.put_document("items", "other.json", r#"{"codes": "a7"}"#).await.unwrap();
     client.delete_document("items", "7.json", false).await.unwrap();
+    client.put_document("items", "other.json", r#"{"codes": ["a7", "b7"]}"#).await.unwrap();
     let rejected = client.put_document("items", "7.json", seventh.to_vec()).await.unwrap_err();
     assert_eq!(rejected.code(), Some(Code::UniqueViolation), "{rejected}");
     client.delete_document("items", "other.json", false).await.unwrap();

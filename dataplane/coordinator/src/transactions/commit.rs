@@ -169,8 +169,10 @@ impl Coordinator {
         let values = Box::pin(self.value_changes(buffer.writes.iter().collect(), start_ts, deadline)).await;
         let value_entries = values.and_then(ValueChanges::unless_violated);
         let value_entries = value_entries.map_err(|error| abort_if_outdated(transaction.handle, error))?;
+        let asked = Instant::now();
+        let admitted = self.entry_admission().admit(value_entries.len(), begun + limit).await?;
         let phase_ms = commit_phase_ms(buffer.writes.len() + value_entries.len(), buffer.bytes(), limit);
-        let deadline = begun + limit.min(Duration::from_millis(phase_ms));
+        let deadline = begun + limit.min(Duration::from_millis(phase_ms) + asked.elapsed());
         let commit_stamp = transaction.stamp.get().copied();
         // The anchor's documents are never locked, so they are free soonest.
         let contended = buffer
@@ -187,6 +189,7 @@ impl Coordinator {
             entries,
             reads: validated,
             value_entries,
+            _admitted: admitted,
         };
         let open_ms = u64::try_from(transaction.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
         // This node's clock and the clock group drift apart, and the time of the clock group may have jumped.
@@ -284,8 +287,9 @@ impl Coordinator {
         // The shards refuse the writes of a container that is no longer in the map.
         let is_by_name =
             |key: &DocumentKey| map.containers.iter().any(|one| one.id == key.container && !one.is_keyed());
-        let limit = deadline.saturating_duration_since(Instant::now());
         let changes = value_entries.len();
+        let admitted = self.entry_admission().admit(changes, deadline).await?;
+        let limit = deadline.saturating_duration_since(Instant::now());
         let (phase_ms, begun) = if changes < LARGE_STEP_DOCUMENTS_MIN {
             (COMMIT_PHASE_MS, start_ts)
         } else {
@@ -300,6 +304,7 @@ impl Coordinator {
             entries: entries.iter().filter(|(key, _)| !is_by_name(key)).cloned().collect(),
             reads: Reads::default(),
             value_entries,
+            _admitted: admitted,
         };
         let plan = self.plan(&footprint, deadline).await?;
         let anchor = plan.anchor;

@@ -32,6 +32,8 @@ pub(crate) struct Footprint {
     /// What must not have changed; empty unless the transaction is serializable.
     pub(crate) reads: Reads,
     pub(crate) value_entries: Vec<EntryChange>,
+    /// The share of the node's memory that those entries take.
+    pub(crate) _admitted: Option<tokio::sync::OwnedSemaphorePermit>,
 }
 
 /// A footprint on the shards of one map.

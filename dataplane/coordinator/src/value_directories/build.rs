@@ -11,15 +11,15 @@
 use super::page::PartJob;
 use super::survey::{Listing, with_directories};
 use crate::coordinator::Coordinator;
-use crate::limits::{BUILD_HALVINGS_MAX, BUILD_REPORT_MS, BUILD_REPORT_MS_MAX, BUILD_REPORTING_NODES, FAN_OUT_MAX};
+use crate::limits::{BUILD_HALVINGS_MAX, BUILD_REPORT_MS, BUILD_REPORT_MS_MAX, BUILD_REPORTING_NODES_MAX, FAN_OUT_MAX};
 use phoenixmldb_memory::Account;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::value_directory::{BuildPart, DirectoryStep};
 use phoenixmldb_types::{
-    Code, ContainerChange, DirectoryState, Feature, HashRange, IndexChange, MapContainer, ShardId, ValueDirectory,
-    boxed,
+    Code, ContainerChange, DeclaredIndex, DirectoryState, Feature, HashRange, IndexChange, MapContainer, ShardId,
+    ValueDirectory, boxed,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -59,7 +59,9 @@ impl Coordinator {
     ) -> Result<bool> {
         let is_distributed = self.require(Feature::DirectoryBuilds).is_ok();
         let is_building = directory.state == DirectoryState::Building;
-        if is_building && container.index_changes.is_cancelled {
+        let is_own = |index: &&DeclaredIndex| index.definition == directory.definition;
+        let index = container.index_changes.added.iter().find(is_own);
+        if is_building && index.is_some_and(|index| container.is_build_canceled(index)) {
             // It was canceled before the upgrade.
             if is_distributed && duties.leads_oracle {
                 self.report_step(container, DirectoryStep::new(directory, Some(DirectoryState::Canceled))).await?;
@@ -190,7 +192,7 @@ impl Coordinator {
         let parts = Vec::from_iter(job.parts.values().map(|part| part.progress.clone()));
         let outcome = BuildPart::outcome(&parts);
         let nodes = self.router().map()?.nodes.len().min(directory.parts.len()) as u64;
-        let interval_ms = BUILD_REPORT_MS_MAX.min(BUILD_REPORT_MS * nodes.div_ceil(BUILD_REPORTING_NODES).max(1));
+        let interval_ms = BUILD_REPORT_MS_MAX.min(BUILD_REPORT_MS * nodes.div_ceil(BUILD_REPORTING_NODES_MAX).max(1));
         let is_recent = job.reported_at.is_some_and(|at| at.elapsed() < Duration::from_millis(interval_ms));
         // The end is reported until the map shows it, because a control plane that is recovered from an older map forgets it.
         let is_known = if outcome == DirectoryState::Building { is_recent } else { is_recent && parts == job.reported };

@@ -15,12 +15,17 @@ use phoenixmldb_shard::Change;
 use phoenixmldb_store::posting::{ClaimSource, Group, ValueKey};
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::value_directory::{entry_prefix, placing_part};
-use phoenixmldb_types::{DocumentName, MapContainer, Metadata, Timestamp, ValueDirectory};
+use phoenixmldb_types::{DocumentName, MapContainer, MediaType, Metadata, Timestamp, ValueDirectory};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::digest::{SHA256, digest};
 use std::sync::Arc;
 
+/// The key of the holder in the metadata of an entry.
 const HOLDER: &str = "holder";
+
+/// What precedes the holder in the media type of an entry. Metadata takes a block of its own, which doubles the keys that a
+/// directory writes and compacts, so it serves only outdated directories and names that are too long for a media type.
+const HOLDER_TYPE: &str = "x/entry;holder=";
 
 /// What the names of all entries of a directory begin with.
 pub(super) fn directory_prefix(directory: &ValueDirectory) -> String {
@@ -50,16 +55,28 @@ fn cipher(value: &ValueKey) -> LessSafeKey {
 }
 
 /// The nonce follows from the text, so it repeats only with it.
-fn seal(value: &ValueKey, holder: &DocumentName) -> Option<Metadata> {
+fn seal(value: &ValueKey, holder: &DocumentName) -> Option<String> {
     let mut text = holder.as_str().as_bytes().to_vec();
     let nonce: [u8; NONCE_LEN] = *short_hash(&[&value.digest[..], &text].concat()).first_chunk()?;
     cipher(value).seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut text).ok()?;
-    Metadata::new([(HOLDER.to_owned(), BASE64_STANDARD.encode([&nonce[..], &text].concat()))]).ok()
+    Some(BASE64_STANDARD.encode([&nonce[..], &text].concat()))
+}
+
+fn with_holder(entry: EncodedDocument, sealed: String, is_current: bool) -> EncodedDocument {
+    match is_current.then(|| MediaType::parse(&[HOLDER_TYPE, &sealed].concat())) {
+        Some(Ok(media_type)) => EncodedDocument { media_type: Some(media_type), ..entry },
+        Some(Err(_)) | None => EncodedDocument { metadata: Metadata::new([(HOLDER.to_owned(), sealed)]).ok(), ..entry },
+    }
 }
 
 /// The document that an entry of a unique index names.
 pub(super) fn holder_of(value: &ValueKey, entry: &EncodedDocument) -> Option<DocumentName> {
-    let mut sealed = BASE64_STANDARD.decode(entry.metadata.as_ref()?.values().get(HOLDER)?).ok()?;
+    // The metadata may be that of an earlier version.
+    let text = match &entry.media_type {
+        Some(media_type) => media_type.as_str().strip_prefix(HOLDER_TYPE)?,
+        None => entry.metadata.as_ref()?.values().get(HOLDER)?.as_str(),
+    };
+    let mut sealed = BASE64_STANDARD.decode(text).ok()?;
     let (nonce, text) = sealed.split_first_chunk_mut()?;
     let name = cipher(value).open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), text).ok()?;
     DocumentName::parse(str::from_utf8(name).ok()?).ok()
@@ -101,8 +118,10 @@ impl Wanted<'_> {
     pub(super) fn put_as(&self, name: DocumentName) -> EntryChange {
         let entry =
             EncodedDocument::directory_entry(Placement { hash: self.document_hash, created_ts: Timestamp::ZERO });
-        let metadata = self.value.is_exclusive.then(|| seal(&self.value, &self.document)).flatten();
-        let change = Change::Put(EncodedDocument { metadata, ..entry });
+        let change = Change::Put(match self.value.is_exclusive.then(|| seal(&self.value, &self.document)).flatten() {
+            Some(sealed) => with_holder(entry, sealed, self.directory.is_current()),
+            None => entry,
+        });
         EntryChange { change, ..EntryChange::deletion(self.container, name) }
     }
 }
@@ -114,9 +133,13 @@ mod tests {
     #[test]
     fn only_the_value_reveals_the_holder() {
         let value = |byte| ValueKey { bucket: Group::default(), digest: [byte; 32], is_exclusive: true };
-        let holder = DocumentName::parse(&"ü".repeat(phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX / 2)).unwrap();
-        let entry = EncodedDocument::directory_entry(Placement { hash: 1, created_ts: Timestamp::ZERO });
-        let entry = EncodedDocument { metadata: seal(&value(1), &holder), ..entry };
-        assert_eq!([1, 2].map(|byte| holder_of(&value(byte), &entry)), [Some(holder), None]);
+        let longest = phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX / 2;
+        for (letters, is_current, has_metadata) in [(9, true, false), (9, false, true), (longest, true, true)] {
+            let holder = DocumentName::parse(&"ü".repeat(letters)).unwrap();
+            let entry = EncodedDocument::directory_entry(Placement { hash: 1, created_ts: Timestamp::ZERO });
+            let entry = with_holder(entry, seal(&value(1), &holder).unwrap(), is_current);
+            assert_eq!(entry.metadata.is_some(), has_metadata);
+            assert_eq!([1, 2].map(|byte| holder_of(&value(byte), &entry)), [Some(holder), None]);
+        }
     }
 }

@@ -5,10 +5,12 @@
 
 use crate::error::failed;
 use crate::limits::{
-    EXPIRY_BATCH_DOCUMENTS, EXPIRY_DELETE_MS_MAX, EXPIRY_INTERVAL_MS_MAX, GC_VERSIONS_READ_MAX, SWEEPS_PER_PERIOD_MIN,
+    EXPIRY_BATCH_DOCUMENTS, EXPIRY_DELETE_MS_MAX, EXPIRY_INDEXED_DOCUMENTS, EXPIRY_INTERVAL_MS_MAX,
+    GC_VERSIONS_READ_MAX, SWEEPS_PER_PERIOD_MIN,
 };
 use crate::replicas::Replicas;
 use futures::future::join_all;
+use phoenixmldb_memory::Account;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_runtime::jobs::{Failure, Job, Next};
 use phoenixmldb_runtime::threads::run_in_background;
@@ -104,9 +106,19 @@ impl Sweep {
         confirm_settings(replicas, shard, container).await?;
         let coordinator = replicas.coordinator()?;
         let limit = Duration::from_millis(EXPIRY_DELETE_MS_MAX);
-        let deletes: Vec<_> =
-            expired.iter().map(|one| coordinator.expire(container, &one.name, one.version, limit)).collect();
-        let deleted = join_all(deletes).await.iter().filter(|deleted| deleted.is_ok()).count();
+        let has_entries = container.maintained_directories().next().is_some();
+        let mut deleted = 0;
+        for some in expired.chunks(if has_entries { EXPIRY_INDEXED_DOCUMENTS } else { EXPIRY_BATCH_DOCUMENTS }) {
+            let deletes =
+                Vec::from_iter(some.iter().map(|one| coordinator.expire(container, &one.name, one.version, limit)));
+            let outcomes = Account::default().scope(join_all(deletes)).await;
+            let count = outcomes.iter().filter(|outcome| outcome.is_ok()).count();
+            deleted += count;
+            // The others would wait for the same fault, one after another.
+            if count == 0 {
+                break;
+            }
+        }
         replicas.counters().expired_documents.fetch_add(deleted as u64, Ordering::Relaxed);
         if deleted < expired.len() {
             self.oldest = Timestamp::ZERO;

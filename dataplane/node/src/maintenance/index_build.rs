@@ -127,6 +127,8 @@ fn next_command(
 enum BuildError {
     /// The shard cannot commit now, so no other container can be built either.
     Interrupted(TransportError),
+    /// It goes on by itself once this reason is gone.
+    Paused(String),
     /// The cause may be specific to this container.
     Failed(TransportError),
 }
@@ -155,6 +157,7 @@ async fn build_each<Fut>(
                 tracing::debug!(%shard, %error, "index build interrupted; will resume in a later round");
                 return;
             }
+            Ok(Err(BuildError::Paused(reason))) => BuildFailure { version, reason, is_permanent: false },
             Ok(Err(BuildError::Failed(error))) => {
                 let reason = format!("the index build failed and is retried automatically: {error}");
                 BuildFailure { version, reason, is_permanent: false }
@@ -203,7 +206,7 @@ impl Replicas {
                 return Err(BuildError::Failed(TransportError::ReadOnly("the disk is full".to_owned())));
             }
             if let Some(obstacle) = self.build_obstacle(&container).filter(|_| container.index_changes.is_building()) {
-                return Err(BuildError::Failed(TransportError::ReadOnly(obstacle)));
+                return Err(BuildError::Paused(obstacle));
             }
             let guard = self.state_changes(shard).guard();
             let is_yielding = self.foreground.is_active();

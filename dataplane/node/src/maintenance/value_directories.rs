@@ -7,9 +7,9 @@ use crate::limits::{BUILD_DISK_BYTES_MAX, BUILD_DISK_BYTES_PER_DOCUMENT, DIRECTO
 use crate::replicas::Replicas;
 use phoenixmldb_coordinator::{DirectoryDuties, DirectoryJob};
 use phoenixmldb_runtime::jobs::{Failure, Job, Next};
-use phoenixmldb_store::tally;
-use phoenixmldb_types::{ContainerId, DirectoryState, MapContainer};
-use std::collections::BTreeMap;
+use phoenixmldb_store::{index_state, tally};
+use phoenixmldb_types::{ContainerId, DirectoryState, MapContainer, ShardId};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +26,21 @@ impl DirectoryBuilds {
 }
 
 impl Replicas {
+    /// The shards that this node leads, once they have built their local indexes. Such a build would take the reads of a
+    /// directory's build for those of clients, and yield to them.
+    fn shards_for_directories(&self, container: &MapContainer) -> BTreeSet<ShardId> {
+        let (led, view) = (self.led(), self.kv().snapshot());
+        let is_building = |shard: &ShardId| {
+            index_state::get(&*view, *shard, container.id).ok().flatten().is_some_and(|known| !known.is_complete())
+        };
+        let changes = &container.index_changes;
+        if changes.is_building_declared() && !changes.is_cancelled && led.iter().any(is_building) {
+            BTreeSet::new()
+        } else {
+            led
+        }
+    }
+
     /// Why this node pauses the build of a global index, both of its directory and of its local part. A node that has become
     /// read-only would stay so after the index is dropped, because it then needs more free space than it had before.
     pub(crate) fn build_obstacle(&self, container: &MapContainer) -> Option<String> {
@@ -63,7 +78,7 @@ impl Job for DirectoryBuilds {
         let mut has_advanced = false;
         let mut failure = None;
         for container in Vec::from_iter(map.containers.iter().filter(is_pending)) {
-            let (shards, obstacle) = (&replicas.led(), replicas.build_obstacle(container));
+            let (shards, obstacle) = (&replicas.shards_for_directories(container), replicas.build_obstacle(container));
             let duties =
                 DirectoryDuties { leads_oracle: replicas.leads_oracle(), shards, obstacle: obstacle.as_deref() };
             for directory in container.index_changes.directories.iter().filter(|directory| directory.is_pending()) {

@@ -253,9 +253,9 @@ impl Replicas {
         let view = self.kv.snapshot();
         check_view(&*view, &guard, (shard, container), at)?;
         let mut versions = Vec::with_capacity(names.len());
-        for name in names {
-            let document = keyspace::document(shard, container, name);
-            let record = mvcc::record_at(&*view, &document, at).map_err(|error| failed(&error))?;
+        let documents = Vec::from_iter(names.iter().map(|name| keyspace::document(shard, container, name)));
+        let records = mvcc::records_at(&*view, &documents, at).map_err(|error| failed(&error))?;
+        for ((name, document), record) in names.iter().zip(documents).zip(records) {
             versions.extend(record.and_then(|record| record.into_put()).map(|info| (name, document, info)));
         }
         let mut bytes_left = usize::try_from(bytes_max).unwrap_or(usize::MAX);

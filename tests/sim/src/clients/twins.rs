@@ -34,7 +34,7 @@ impl Clients {
                 && self.move_twin(NAMES[1], &mut dice).await
             {
                 futures::join!(self.move_twins_during_builds(), self.change_twin_index(&mut dice));
-                return;
+                return self.leave_no_disk_space_on(None);
             }
             self.pause(&mut dice).await;
         }
@@ -44,6 +44,15 @@ impl Clients {
         let map = self.world.map();
         let container = map.containers.iter().find(|known| known.name.as_str() == CONTAINER)?;
         container.directory_of(INDEX).map(|directory| directory.state.clone())
+    }
+
+    /// That node pauses its part of a build, so that the twins can move between shards that it has and has not read.
+    fn leave_no_disk_space_on(&self, place: Option<usize>) {
+        for at in 0..self.world.nodes.len() {
+            if let Some(running) = self.world.running(at) {
+                running.groups.set_spare_disk_bytes(if place == Some(at) { 0 } else { u64::MAX });
+            }
+        }
     }
 
     /// Returns whether the write was acknowledged.
@@ -73,11 +82,20 @@ impl Clients {
                 Some(DirectoryState::Complete(_)) => {
                     return self.history.violation("unique", "an index is complete although the twins share a value");
                 }
-                Some(DirectoryState::Building) if dice.chance(100) => IndexChange::Cancel,
-                Some(DirectoryState::Building) => continue,
+                Some(DirectoryState::Building) if dice.chance(60) => IndexChange::Cancel,
+                Some(DirectoryState::Building) => {
+                    if dice.chance(250) {
+                        self.leave_no_disk_space_on(None);
+                    }
+                    continue;
+                }
                 Some(_) if dice.chance(300) => IndexChange::Drop { name: INDEX.to_owned(), if_exists: true },
                 Some(_) => IndexChange::rebuild(Some(INDEX.to_owned())),
             };
+            // With the other seeds, the builds of other clients are not delayed.
+            if self.world.seed().is_multiple_of(2) {
+                self.leave_no_disk_space_on(Some(dice.between(0, self.world.config.nodes - 1) as usize));
+            }
             self.history.note(&format!("twins: {change:?}"));
             self.world.change_indexes(&container, &change).await;
             let query = format!("count(collection('{CONTAINER}')/t[{INDEX} = 'm'])");

@@ -101,9 +101,9 @@ pub(super) async fn a_new_shard_key_hides_no_duplicate(world: Arc<World>) {
 
 pub(super) async fn a_node_with_an_old_map_cannot_store_a_duplicate(world: Arc<World>) {
     let here = coordinator(&world, 1);
-    here.put_document(put(CONTAINER, "a", USER, true), LIMIT).await.unwrap();
     keep_map(&world).await;
-    // Unlike a data node, the operator's call leaves the fence to the job that builds the directory.
+    // Unlike a data node, the operator's call leaves the fence to the job that builds the directory. The container is empty,
+    // because the node with the old map would not build the part of a shard that it leads.
     let definition = IndexDefinition::parse("@mail unique").unwrap();
     let name = ContainerName::parse(CONTAINER).unwrap();
     world.change_indexes(&name, &IndexChange::Create { definition, if_not_exists: false, words_version: 0 }).await;
@@ -111,6 +111,7 @@ pub(super) async fn a_node_with_an_old_map_cannot_store_a_duplicate(world: Arc<W
         matches!(world.map().container(&name)?.directory_of("@mail")?.state, DirectoryState::Complete(_)).then_some(())
     };
     eventually(|| ready(is_complete())).await;
+    here.put_document(put(CONTAINER, "a", USER, true), LIMIT).await.unwrap();
     for name in ["b", "c", "d"] {
         coordinator(&world, 5).put_document(put(CONTAINER, name, USER, true), LIMIT).await.unwrap_err();
         assert_eq!(text(&here, CONTAINER, name).await.unwrap(), None);

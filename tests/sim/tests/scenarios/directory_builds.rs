@@ -24,22 +24,22 @@ fn a_page_is_bounded_by_entries_and_another_node_resumes_after_it() {
     operate(ClusterConfig { shards: 1, ..nodes(3) }, async |cluster| {
         let here = &cluster.through("node1");
         for document in 0..11 {
-            let values = String::from_iter((0..900).map(|value| format!("<v>{document}-{value}</v>")));
+            let values = String::from_iter((0..900).map(|value| format!("<w>{document}-{value}</w>")));
             store(here, "keyed", &format!("d{document:02}"), &format!("<d key='1'>{values}</d>")).await.unwrap();
         }
         pause_builds(&cluster.world, true);
-        begin_build(here, "keyed", "v global").await;
+        begin_build(here, "keyed", "w global").await;
         let duties = DirectoryDuties { leads_oracle: false, shards: &[ShardId(0)].into(), obstacle: None };
         // The second node first lists the names to find its place.
         for (node, steps, documents_done) in [("node1", 1, 5), ("node2", 2, 10)] {
             let (builder, job) = (cluster.through(node), &mut DirectoryJob::default());
             let container = builder.confirmed_container("keyed").await.unwrap();
             for _ in 0..steps {
-                let directory = container.directory_of("v").unwrap();
+                let directory = container.directory_of("w").unwrap();
                 builder.advance_directory(&container, directory, job, duties, LIMIT).await.unwrap();
             }
             let container = builder.confirmed_container("keyed").await.unwrap();
-            assert_eq!(container.directory_of("v").unwrap().documents_done, documents_done);
+            assert_eq!(container.directory_of("w").unwrap().documents_done, documents_done);
         }
     });
 }
