@@ -62,8 +62,13 @@ pub const KEY_FILE_BYTES_MAX: u64 = 1 << 20;
 /// Most attempts at one volume, in attempts: enough for a rolling restart, in which several nodes give it up in turn.
 pub const VOLUME_ATTEMPTS_MAX: u32 = 5;
 
-/// Storage failures and stalls in a row after which a node gets no more tasks, in failures: a single one may be chance.
-pub const NODE_FAILURES_MAX: u32 = 2;
+/// Storage failures and stalls in a row before a node gets no more tasks, in failures: a single one may be chance. Unless the
+/// location is full, they also have to span the timeout, because a brief outage hits all nodes.
+pub const NODE_FAILURES_MIN: u32 = 2;
+
+/// Further time that a stalled task gets in a bucket, in milliseconds: a slow link takes that long for two parts of an upload, and
+/// a request that hangs ends by itself.
+pub const BUCKET_STALL_MS: u64 = 240_000;
 
 /// Time without progress after which a task is given up, in timeouts. Another node repeats it after the first, but slow storage
 /// gets longer, in case no other node does better.

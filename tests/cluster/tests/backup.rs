@@ -433,7 +433,9 @@ async fn a_running_backup_is_listed_as_an_operation(servers: &Servers) {
     let client = &servers.client;
     client.create_container("noise", ContainerOptions::default(), false).await.unwrap();
     // More than a pipe holds, even after compression.
-    let noise = String::from_iter((1..20_000u64).map(|n| format!("{:x}", n.wrapping_pow(7).wrapping_mul(0x9e37_79b9_7f4a_7c15))));
+    let noise = String::from_iter(
+        (1..20_000u64).map(|n| format!("{:x}", n.wrapping_pow(7).wrapping_mul(0x9e37_79b9_7f4a_7c15))),
+    );
     put(client, "noise", "n.xml", &format!("<n>{noise}</n>"), &[]).await;
     let listed = || async {
         let operations = client.get_cluster().await.unwrap().operations;

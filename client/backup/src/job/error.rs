@@ -4,6 +4,9 @@ use crate::BackupError;
 use phoenixmldb_bucket::BucketError;
 use phoenixmldb_client::{ClientError, Code, PublicError};
 
+/// The advice for a full disk. It also identifies that failure in the outcome of a node's task.
+pub(crate) const NO_SPACE: &str = "free some space on its disk, or choose another location";
+
 /// The failure of a backup, restore, import or export.
 #[derive(Debug, thiserror::Error)]
 #[error("{why}")]
@@ -61,8 +64,9 @@ impl JobError {
         if let Some(error) = BucketError::behind(error) {
             return error.clone().into();
         }
-        Self::new(Cause::Storage, error.to_string())
-            .next("check the path, its permissions and the free space on its disk")
+        let is_full = matches!(error.kind(), std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded);
+        let next = if is_full { NO_SPACE } else { "check the path, its permissions and the free space on its disk" };
+        Self::new(Cause::Storage, error.to_string()).next(next)
     }
 
     /// Replaces the advice on what to do next.

@@ -20,6 +20,7 @@ pub use batches::{Batch, BatchReader, BatchResponse, RESPONSE_BYTES_MAX};
 pub use calls::{Calls, READS_MAX};
 pub use cluster::{POLL, current_snapshot, patient, snapshot};
 pub use containers::{apply_settings, settings_of};
+pub(crate) use error::NO_SPACE;
 pub use error::{Cause, JobError, further_places, needs_upgrade, reason};
 pub use paths::extended;
 pub use progress::{Observer, Stage, Tally};

@@ -9,7 +9,6 @@ pub(crate) fn random_number() -> Result<u64, JobError> {
     Ok(u64::from_be_bytes(random.expose()))
 }
 
-/// 16 hexadecimal digits.
 pub(crate) fn random_name() -> Result<String, JobError> {
     Ok(format!("{:016x}", random_number()?))
 }

@@ -16,12 +16,24 @@ pub(super) fn deferred(definitions: &[String]) -> &[String] {
     &definitions[definitions.iter().take_while(|definition| is_local(definition)).count()..]
 }
 
-/// Drops the global and unique indexes of an unfinished restore that still lacks documents. [`build_deferred`] creates them again.
-pub(super) async fn drop_constraints(client: &Client, container: &str) -> Result<(), JobError> {
+/// Drops the global and unique indexes of an unfinished restore that still lacks documents. [`build_deferred`] creates those of the
+/// backup again, and the result has a warning for each of the others.
+pub(super) async fn drop_constraints(
+    client: &Client,
+    container: &str,
+    saved: &[String],
+) -> Result<Vec<String>, JobError> {
+    let mut warnings = Vec::new();
     for index in client.list_indexes(container).await?.iter().filter(|index| !is_local(&index.definition)) {
         client.drop_index(container, &index.name, true).await?;
+        if !saved.contains(&index.definition) {
+            warnings.push(format!(
+                "index {} of {container} was dropped, because it is not in the backup",
+                index.definition
+            ));
+        }
     }
-    Ok(())
+    Ok(warnings)
 }
 
 /// Waits until the index is no longer being built. `None`: it has been dropped.

@@ -239,7 +239,9 @@ impl Started<'_> {
                 continue;
             }
             if target.is_marked {
-                indexes::drop_constraints(&target.bind(client), target.name.as_str()).await?;
+                let saved = &manifest.containers[target.place].indexes;
+                done.warnings
+                    .extend(indexes::drop_constraints(&target.bind(client), target.name.as_str(), saved).await?);
             }
             if marks == Marks::None {
                 create(client, manifest, target).await?;

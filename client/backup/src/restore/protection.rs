@@ -164,6 +164,11 @@ impl Situation<'_> {
                 {
                     user.clone_from(known);
                 }
+                // The cluster has no user yet, so this is the one that the restore would create.
+                Some(_) if protection.adds_login => {
+                    let why = format!("--user would make {name} an administrator, who has other roles in the backup");
+                    return Err(refusal(why, "give --user a name that the backup does not have"));
+                }
                 Some(_) => {
                     let why = format!("user {name} has other roles in the backup than in this cluster");
                     let next = format!(
@@ -224,7 +229,8 @@ mod tests {
             assert!(why(whole(&source, &open)).contains("no administrator who could log in"));
             assert!(Situation { login: Some("Anna"), ..whole(&source, &open) }.decide().unwrap().adds_login);
         }
-        assert!(why(Situation { login: Some("otto"), ..whole(&with_key(9), &open) }).contains("otto has other roles"));
+        let refused = Situation { login: Some("otto"), ..whole(&with_key(9), &open) }.decide().unwrap_err();
+        assert!(refused.why.contains("make otto an administrator") && refused.next.starts_with("give --user a name"));
     }
 
     #[test]

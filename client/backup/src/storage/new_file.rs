@@ -191,7 +191,7 @@ impl NewFile {
         // Somebody else may have written the file meanwhile.
         check_name(&self.path, may_replace)?;
         // Nobody can take a private name away between the check and the rename. Some file systems have no links.
-        let private = extended(&self.partial, &format!(".{}", random_name()?));
+        let private = extended(&self.partial, &format!(".{}{PARTIAL}", random_name()?));
         let source = if std::fs::hard_link(&self.partial, &private).is_ok() { &private } else { &self.partial };
         let renamed = if is_named(&self.file, &self.partial) {
             fs_err::rename(source, &self.path).map_err(io)

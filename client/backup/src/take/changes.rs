@@ -234,6 +234,7 @@ impl Collector {
             );
             let page = Box::pin(page).await?;
             if page.cursor != request.after {
+                self.activity.advance();
                 deadline = Instant::now() + patience;
             }
             let changes = page.events.into_iter().filter_map(|event| event.change);

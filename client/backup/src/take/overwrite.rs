@@ -66,6 +66,10 @@ impl<'a> Existing<'a> {
         self.manifest.volumes.clone()
     }
 
+    pub(super) const fn timestamp(&self) -> u64 {
+        self.manifest.source.timestamp
+    }
+
     fn refusal(&self, reason: &str) -> JobError {
         let documents = plural(self.manifest.documents() as usize, "document");
         let time = &self.manifest.source.time;

@@ -124,6 +124,10 @@ pub(super) async fn run(backup: &Backup<'_>, to: &Path, base: Option<Archive<Inp
     }
     let mut runs = all_runs.clone();
     runs.retain(|run| run.plan.purpose.base.as_deref() == base.as_ref().map(Archive::sha256));
+    // A plan may have outlived its backup, and resuming it would replace a later one.
+    runs.retain(|run| {
+        what.at.is_some() || Some(run.plan.purpose.timestamp) > replaced.as_ref().map(Existing::timestamp)
+    });
     let snapshot = Box::pin(unfinished::snapshot(backup.context(), what, &runs)).await?;
     let is_alone = destination.is_locked();
     let is_abandoned = |run: &unfinished::Run| {

@@ -10,7 +10,7 @@ use super::unfinished::{self, Plan, Purpose, Run, absolute, parent};
 use super::volume::{HashVolume, Known, RECEIPT, Receipt, WriteVolume, Wrote};
 use crate::job::containers::known;
 use crate::job::random::random_name;
-use crate::job::{Cause, JobError, Stage};
+use crate::job::{Cause, JobError, NO_SPACE, Stage};
 use crate::manifest::{History, SavedRules};
 use crate::storage::Storage;
 use crate::storage::locations::{Destination, address};
@@ -187,8 +187,8 @@ async fn write_volumes(
     let completed = order.complete(context, &mut receipts).await;
     let is_useless = match &completed {
         Ok(completed) => completed.is_err(),
-        // The directory may be full, and other backups need the space.
-        Err(JobError { cause: Cause::Storage, .. }) if address(&run.archive)?.is_none() => true,
+        // Other backups need the space.
+        Err(error) if error.next == NO_SPACE => true,
         Err(_) => finished(context.storage, run, wanted).is_ok_and(|receipts| receipts.is_empty()),
     };
     if is_useless && let Err(error) = run.discard(context.storage) {
@@ -275,7 +275,8 @@ pub(super) fn check_folder(storage: &Storage, archive: &Path, replaced: &[Volume
     let planned = runs_of(storage, archive)?;
     let finished = replaced.iter().filter_map(|volume| run_of(&volume.file));
     let known: BTreeSet<&str> = planned.iter().map(|run| run.name.as_str()).chain(finished).collect();
-    let is_foreign = |file: &str| !file.ends_with(PARTIAL) && run_of(file).is_some_and(|run| !known.contains(run));
+    let is_working_file = |file: &str| file.ends_with(PARTIAL) || file.ends_with(RECEIPT);
+    let is_foreign = |file: &str| !is_working_file(file) && run_of(file).is_some_and(|run| !known.contains(run));
     if !storage.volume_files(archive)?.iter().any(|file| is_foreign(&file.name)) {
         return Ok(());
     }

@@ -5,8 +5,9 @@
 
 use super::outcome::{Failure, Kind};
 use super::task::Attempt;
+use crate::job::NO_SPACE;
 use crate::job::activity::VolumeProgress;
-use crate::limits::{NODE_FAILURES_MAX, NODE_REST_MS, STALL_TIMEOUTS_MAX, VOLUME_ATTEMPTS_MAX};
+use crate::limits::{NODE_FAILURES_MIN, NODE_REST_MS, STALL_TIMEOUTS_MAX, VOLUME_ATTEMPTS_MAX};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -18,6 +19,7 @@ struct Node {
     rests_until: Instant,
     /// Storage failures and stalls since its last finished task.
     failures: u32,
+    first_failed_at: Instant,
     is_excluded: bool,
 }
 
@@ -42,6 +44,8 @@ struct Running {
 
 pub(super) struct Assignments {
     timeout: Duration,
+    /// For how long a stalled attempt keeps running.
+    grace: Duration,
     may_overlap: bool,
     nodes: Vec<Node>,
     /// The unfinished volumes, in the order in which they are handed out.
@@ -64,10 +68,12 @@ impl Assignments {
         may_overlap: bool,
         now: Instant,
     ) -> Self {
-        let node = |name| Node { name, tasks_max: 1, rests_until: now, failures: 0, is_excluded: false };
+        let node =
+            |name| Node { name, tasks_max: 1, rests_until: now, failures: 0, first_failed_at: now, is_excluded: false };
         let volume = |(number, leader)| Volume { number, leader, attempts: 0, failures: 0, tried_by: BTreeSet::new() };
         Self {
             timeout,
+            grace: timeout.saturating_mul(STALL_TIMEOUTS_MAX - 1),
             may_overlap,
             nodes: names.into_iter().map(node).collect(),
             volume_count: volumes.len(),
@@ -77,6 +83,10 @@ impl Assignments {
             exclusions: Vec::new(),
             last_failure: None,
         }
+    }
+
+    pub(super) const fn extend_grace(&mut self, by: Duration) {
+        self.grace = self.grace.saturating_add(by);
     }
 
     pub(super) const fn is_finished(&self) -> bool {
@@ -174,7 +184,7 @@ impl Assignments {
                     (running.stalled_at, self.active_at) = (Some(now), now);
                     stalled.push(stall(&self.nodes[running.node], *attempt, now - running.advanced_at));
                 }
-                Some(at) if now - at >= self.timeout.saturating_mul(STALL_TIMEOUTS_MAX - 1) => {
+                Some(at) if now - at >= self.grace => {
                     given_up.push((*attempt, stall(&self.nodes[running.node], *attempt, now - running.advanced_at)));
                 }
                 Some(_) | None => {}
@@ -194,7 +204,7 @@ impl Assignments {
             if other == attempt {
                 self.nodes[running.node].failures = 0;
             } else if running.stalled_at.is_some() {
-                self.blame(running.node, stall(&self.nodes[running.node], other, now - running.advanced_at));
+                self.blame(running.node, stall(&self.nodes[running.node], other, now - running.advanced_at), now);
             }
         }
     }
@@ -205,7 +215,7 @@ impl Assignments {
         let Some((node, volume)) = self.end(attempt, now) else { return Ok(()) };
         volume.tried_by.insert(node);
         if failure.kind == Kind::Storage {
-            self.blame(node, failure);
+            self.blame(node, failure, now);
             return Ok(());
         }
         volume.failures += 1;
@@ -220,7 +230,7 @@ impl Assignments {
     pub(super) fn turned_away(&mut self, attempt: Attempt, failure: Option<Failure>, now: Instant) {
         // A stall renews the wait for the other nodes, so it must not be repeated without end.
         if let Some(running) = self.running.get(&attempt).filter(|running| running.stalled_at.is_some()) {
-            self.blame(running.node, stall(&self.nodes[running.node], attempt, now - running.advanced_at));
+            self.blame(running.node, stall(&self.nodes[running.node], attempt, now - running.advanced_at), now);
         }
         let Some((node, volume)) = self.end(attempt, now) else { return };
         volume.attempts -= u32::from(volume.attempts == attempt.number);
@@ -250,9 +260,16 @@ impl Assignments {
         Some((node, &mut self.volumes[0]))
     }
 
-    fn blame(&mut self, node: usize, failure: Failure) {
-        self.nodes[node].failures += 1;
-        if self.nodes[node].failures >= NODE_FAILURES_MAX {
+    /// The node rests twice as long after each failure in a row.
+    fn blame(&mut self, node: usize, failure: Failure, now: Instant) {
+        let Node { failures, first_failed_at, rests_until, .. } = &mut self.nodes[node];
+        if *failures == 0 {
+            *first_failed_at = now;
+        }
+        let rest = Duration::from_millis(NODE_REST_MS).saturating_mul(2u32.saturating_pow(*failures));
+        *rests_until = (*rests_until).max(now + rest.min(self.timeout / 2));
+        *failures += 1;
+        if *failures >= NODE_FAILURES_MIN && (failure.next == NO_SPACE || now - *first_failed_at >= self.timeout) {
             self.exclude(node, failure);
         } else {
             self.last_failure = Some(failure);
@@ -288,9 +305,11 @@ mod tests {
         /// Finishes after so many seconds, without any progress before.
         Silent(u64),
         Fails(Kind),
+        /// Its storage fails until this second.
+        Recovers(u64),
         Down,
     }
-    use Behavior::{Down, Fails, Silent, Works};
+    use Behavior::{Down, Fails, Recovers, Silent, Works};
 
     const HANGS: Behavior = Silent(u64::MAX);
 
@@ -320,6 +339,8 @@ mod tests {
                     Works(takes) | Silent(takes) if second - since >= takes => job.finished(attempt, now),
                     Works(_) => job.advanced(attempt, now),
                     Silent(_) => {}
+                    Recovers(at) if second < at => job.failed(attempt, failure(Kind::Storage), now).unwrap(),
+                    Recovers(_) => job.finished(attempt, now),
                     Fails(kind) => {
                         if let Err(failure) = job.failed(attempt, failure(kind), now) {
                             return (Err(failure.why), second, tasks);
@@ -346,7 +367,12 @@ mod tests {
         let mut nodes = vec![Fails(Kind::Storage); 8];
         nodes.extend([Down, Works(100)]);
         let (outcome, _, tasks) = run(&nodes, 20, true);
-        assert_eq!((outcome, &tasks[..8], tasks[9]), (Ok(()), &[NODE_FAILURES_MAX; 8][..], 20));
+        assert_eq!((outcome, &tasks[..8], tasks[9]), (Ok(()), &[4; 8][..], 20));
+    }
+
+    #[test]
+    fn an_outage_of_all_storage_is_survived_within_the_timeout() {
+        assert_eq!(run(&[Recovers(TIMEOUT_S); 3], 6, true).0, Ok(()));
     }
 
     #[test]
@@ -368,7 +394,7 @@ mod tests {
             (Err("node1: no progress with volume 2 for 30 s".into()), 30, vec![1, 1])
         );
         for (behavior, tasks) in
-            [(Fails(Kind::Storage), 2), (Fails(Kind::Unavailable), 5), (Fails(Kind::Auth), 1), (Down, 11)]
+            [(Fails(Kind::Storage), 4), (Fails(Kind::Unavailable), 5), (Fails(Kind::Auth), 1), (Down, 11)]
         {
             let (outcome, _, counts) = run(&[behavior], 9, true);
             assert_eq!((outcome, counts), (Err("node0 failed".into()), vec![tasks]));

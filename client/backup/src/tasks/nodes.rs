@@ -5,6 +5,8 @@ use super::outcome::{Failure, Kind};
 use super::tallies::Tallies;
 use super::task::{Attempt, Context, VolumeTask};
 use crate::job::{Cause, JobError, Observer, POLL, Tally};
+use crate::limits::BUCKET_STALL_MS;
+use crate::storage::locations::address;
 use futures::stream::{self, BoxStream, SelectAll};
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_client::admin_v1::Topology;
@@ -12,6 +14,7 @@ use phoenixmldb_client::v1::{RunVolumeTaskRequest, RunVolumeTaskResponse};
 use phoenixmldb_client::{Client, ClientError, Code};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior};
 
 struct Node {
@@ -119,8 +122,13 @@ pub(super) async fn run<T: VolumeTask>(
     let nodes = data_nodes(context, &topology);
     let names = nodes.iter().map(|node| node.name.clone()).collect();
     let with_leader = |volume| (volume, leader_of(&task(Attempt { volume, number: 1 }), &topology, &nodes));
+    let is_in_bucket = |volume: &usize| {
+        task(Attempt { volume: *volume, number: 1 }).paths().iter().any(|path| matches!(address(path), Ok(Some(_))))
+    };
+    let bucket_grace_ms = if volumes.first().is_some_and(is_in_bucket) { BUCKET_STALL_MS } else { 0 };
     let volumes = volumes.into_iter().map(with_leader).collect();
     let mut job = Assignments::new(names, volumes, client.options().request_timeout, T::MAY_OVERLAP, Instant::now());
+    job.extend_grace(Duration::from_millis(bucket_grace_ms));
     let mut events = SelectAll::new();
     let mut calls = BTreeMap::<Attempt, stream::AbortHandle>::new();
     let mut ticks = tokio::time::interval(POLL);
@@ -165,6 +173,8 @@ pub(super) async fn run<T: VolumeTask>(
                 },
                 Event::TurnedAway(error) if error.code() == Some(Code::Overloaded) => {
                     job.turned_away(attempt, None, now);
+                    // The wait ends, because a node whose other tasks hang refuses instead.
+                    storage.activity().advance();
                     if job.is_idle() && !std::mem::replace(&mut has_waited, true) {
                         observer.note(&format!("waiting for {node}: {error}"));
                     }

@@ -10,6 +10,15 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 impl Coordinator {
+    /// Error: the caller may read no container, and so is not taking a backup.
+    pub fn check_may_back_up(&self) -> Result<(), CoordinatorError> {
+        let may_read = |container: &MapContainer| {
+            self.call().caller.check_container_right(container.name.as_str(), Permissions::of(&[Permission::Get]))
+        };
+        self.router().map()?.containers.iter().map(may_read).reduce(Result::or).transpose()?;
+        Ok(())
+    }
+
     /// Pins a snapshot on all data nodes that respond, or renews its pin.
     #[boxed]
     pub async fn pin_snapshot(&self, at: Timestamp, limit: Duration) -> Result<(), CoordinatorError> {
@@ -22,10 +31,7 @@ impl Coordinator {
         }
         let map = self.router().map()?;
         // A pin takes disk space, so it needs a caller who can back up something.
-        let may_read = |container: &MapContainer| {
-            self.call().caller.check_container_right(container.name.as_str(), Permissions::of(&[Permission::Get]))
-        };
-        map.containers.iter().map(may_read).reduce(Result::or).transpose()?;
+        self.check_may_back_up()?;
         self.snapshot_pins().renew(at, Instant::now());
         let others = map.nodes.iter().filter(|node| node.data && node.name != *self.router().own());
         let limit = limit.min(Duration::from_millis(PIN_ANSWER_MS_MAX));

@@ -259,6 +259,7 @@ impl RestoreService for RestoreRpc {
             coordinator.pin_snapshot(Timestamp(*timestamp), deadline::limit(&request)).await.map_err(status)?;
         }
         if let Some(report) = backup {
+            coordinator.check_may_back_up().map_err(status)?;
             let address = request.extensions().get::<Connection>().map(|from| format!(" at {}", from.remote.ip()));
             let holder = format!("{}{}", coordinator.call().caller.shown(), address.unwrap_or_default());
             let stalled_node = NodeName::parse(&report.stalled_node).map(|name| name.to_string()).unwrap_or_default();
