@@ -513,6 +513,7 @@ impl RaftLogReader<C> for LogStore {
         R: RangeBounds<u64> + Clone + Debug + Send,
     {
         let (from, to) = bounds(&range);
+        let to = to.min(self.last().map_or(0, |last| last.index + 1));
         let begin = Some((self.clone(), VecDeque::new(), from));
         Box::pin(stream::unfold(begin, move |at| async move {
             let (log, mut read, next) = at?;
@@ -608,7 +609,9 @@ impl RaftLogStorage<C> for LogStore {
             tail.split_off(&from);
             shared.set_tail(tail);
             shared.log_size.truncate(from);
-            shared.last = last.max(shared.purged);
+            if shared.last.is_some_and(|end| end.index >= from) {
+                shared.last = last.max(shared.purged);
+            }
         }
         self.submit_and_wait(LogOp::TruncateFrom(from)).await?;
         // An append from before the truncation may have raised this until now.
