@@ -81,7 +81,7 @@ impl std::error::Error for DialError {}
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Security {
-    /// As `encryption.rs` prescribes.
+    /// Plain or encrypted, whichever the security level of the cluster requires for this peer.
     ByRule,
     /// For nodes that have no valid certificate.
     Plain,

@@ -308,14 +308,11 @@ async fn wait(
         }
         let known = client.list_all_indexes(container, false).await?;
         // A node whose map is older lists what there was before.
-        match known.into_iter().find(|known| known.name == open.name && known.version >= open.version) {
-            Some(known) => {
-                if let Some(error) = build_error(container, &known).filter(|_| known.state == "failed" || !is_resumed) {
-                    return Err(error);
-                }
-                open.clone_from(&known);
+        if let Some(known) = known.into_iter().find(|known| known.name == open.name && known.version >= open.version) {
+            if let Some(error) = build_error(container, &known).filter(|_| known.state == "failed" || !is_resumed) {
+                return Err(error);
             }
-            None => {}
+            open.clone_from(&known);
         }
         if open.state == "complete" {
             continue;

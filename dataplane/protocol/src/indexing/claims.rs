@@ -199,7 +199,7 @@ impl PartValues {
 struct Constrained<'a> {
     identity: &'a Identity,
     shown: &'a str,
-    /// At least one.
+    /// Never empty: the first one is the place that a violation names.
     places: Vec<Place>,
 }
 

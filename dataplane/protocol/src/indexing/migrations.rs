@@ -6,7 +6,7 @@ use crate::indexing::identity::{Identity, Unfit, plain_number};
 use phoenixmldb_types::IndexType;
 use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
 
-/// As [`Identity::of`].
+/// Unlike [`Identity::of`], it rounds times and numbers with an exponent to doubles.
 pub(super) fn outdated_identity(value_type: IndexType, text: &str) -> Result<Option<Identity>, Unfit> {
     let compared_as = match value_type {
         IndexType::Number => ComparedAs::Untyped,
