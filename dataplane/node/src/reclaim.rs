@@ -10,9 +10,10 @@ use phoenixmldb_raft::blocking;
 use phoenixmldb_raft::host::DiskSpace;
 use phoenixmldb_runtime::jobs::{Failure, Job, Next};
 use phoenixmldb_shard::{containers, value_directories};
+use phoenixmldb_store::codec::Reader;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::{Cf, KvError};
-use phoenixmldb_types::{ClusterMap, ContainerId, IndexKey, ShardId};
+use phoenixmldb_types::{ClusterMap, ContainerId, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::PathBuf;
@@ -60,12 +61,9 @@ fn dropped_postings(engine: &dyn Engine, shard: ShardId, container: ContainerId)
     let (view, mut found) = (engine.snapshot(), Vec::new());
     while let Some(pair) = view.scan(Cf::Index, rest.clone()).next() {
         let (key, _) = pair?;
-        // The key of an index follows the container, and then a kind, which is never 0xFF.
-        let start = key[..key.len().min(prefix.len() + size_of::<IndexKey>())].to_vec();
-        let used = start.clone()..[&start[..], &[u8::MAX]].concat();
-        if used.end[..] <= key[..] {
-            return Err(KvError::damaged("posting", "unknown kind"));
-        }
+        let index = Reader::new("posting", &key[prefix.len()..]).u32()?;
+        let first_key = |index: u32| [&prefix[..], &index.to_be_bytes()].concat();
+        let used = first_key(index)..index.checked_add(1).map_or_else(|| rest.end.clone(), first_key);
         found.extend(garbage_of(engine, Cf::Index, &(std::mem::replace(&mut rest.start, used.end)..used.start)));
     }
     found.extend(garbage_of(engine, Cf::Index, &rest));
@@ -226,6 +224,28 @@ mod tests {
             batch.put(Cf::Block, keyspace::block(&document, Timestamp(1), label), noise.collect());
         }
         engine.write(batch).unwrap();
+    }
+
+    #[test]
+    fn the_postings_of_a_dropped_index_are_found_between_other_keys() {
+        let folder = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(&folder.path().join("datadb")).unwrap();
+        let prefix = keyspace::container(SHARD, ContainerId(1));
+        let key = |index: u32, kind: u8| [&prefix[..], &index.to_be_bytes(), &[kind]].concat();
+        let mut batch = Batch::default();
+        for (index, kind) in [0, 1, 2, u32::MAX].into_iter().flat_map(|index| [0, 1, u8::MAX].map(|kind| (index, kind)))
+        {
+            let noise = (0..RECLAIMED_BYTES_MIN / 8).flat_map(|number| xxh3_64(&number.to_be_bytes()).to_be_bytes());
+            batch.put(Cf::Index, key(index, kind), noise.collect());
+        }
+        engine.write(batch).unwrap();
+        engine.flush().unwrap();
+        let found = || dropped_postings(&engine, SHARD, ContainerId(1)).unwrap().len();
+        assert_eq!(found(), 0);
+        let mut batch = Batch::default();
+        batch.delete_range(Cf::Index, key(1, 0)..key(2, 0));
+        engine.write(batch).unwrap();
+        assert_eq!(found(), 1);
     }
 
     #[test]
