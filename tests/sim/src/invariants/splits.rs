@@ -2,7 +2,7 @@
 //!
 //! 1. At most one shard serves a hash: a sealed parent no longer changes, and a canceled one can no longer be sealed.
 //! 2. At every readable timestamp, an open child has exactly its part of the sealed parent, also after garbage collection.
-//!    Only a purge removes more.
+//!    Only a purge and the drop of a global index remove more.
 //! 3. A child commits nothing at or below a timestamp that its parent has resolved, and resolves none before it is open.
 //!
 //! The final checks add that every split and every transaction ends.
@@ -14,7 +14,7 @@ use phoenixmldb_shard::{containers, meta, safe_point};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::mvcc::{self, Record, VersionInfo};
 use phoenixmldb_store::{Cf, KvError, Snapshot, version_gc};
-use phoenixmldb_types::value_directory::placing_part;
+use phoenixmldb_types::value_directory::{entry_prefix, placing_part};
 use phoenixmldb_types::{ClusterMap, ContainerId, DocumentName, Epoch, GroupId, Shard, ShardId, Split, Timestamp};
 use std::collections::BTreeMap;
 
@@ -119,6 +119,12 @@ impl Watched {
         for key @ (container, name) in inherited.keys().chain(own.keys()) {
             let Some(known) = map.containers.iter().find(|known| known.id == container.base()) else { continue };
             if containers::is_dropped(view, child.id, *container)? {
+                continue;
+            }
+            let mut listed = known.index_changes.directories.iter().filter(|directory| directory.is_listed());
+            if container.holds_values()
+                && !listed.any(|directory| name.as_str().starts_with(&entry_prefix(directory.number)))
+            {
                 continue;
             }
             let belongs_here = |info: &VersionInfo| {
