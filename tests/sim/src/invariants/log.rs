@@ -40,6 +40,8 @@ struct GroupLog {
 struct ReplicaLog {
     terms: BTreeMap<u64, u64>,
     committed: u64,
+    /// The furthest purge, up to which `terms` is forgotten. A crash may undo a purge, but the state keeps those entries.
+    purged: u64,
     /// The latest term that is on the disk.
     kept_term: u64,
     /// Whether the disk was once replaced by an older copy.
@@ -73,6 +75,7 @@ impl Logs {
     pub fn committed(&mut self, group: GroupId, node: u64, upto: u64, purged: u64) -> Result<(), String> {
         let own = self.own.entry((group, node)).or_default();
         let known = self.groups.entry(group).or_default();
+        own.purged = own.purged.max(purged);
         if own.terms.first_key_value().is_some_and(|(first, _)| *first <= purged) {
             // A snapshot may have replaced the entries up to here.
             own.terms = own.terms.split_off(&(purged + 1));
@@ -111,7 +114,7 @@ impl Logs {
         let known = self.groups.entry(group).or_default();
         let Some(index) = known.committed_by.range(..term).map(|(_, index)| index).max() else { return Ok(()) };
         let committed = &known.committed[index];
-        if *index <= purged || own.terms.get(index) == Some(committed) {
+        if *index <= purged.max(own.purged) || own.terms.get(index) == Some(committed) {
             return Ok(());
         }
         Err(format!(
@@ -180,6 +183,17 @@ mod tests {
         assert!(logs.leads(GROUP, 4, 1, 0).is_ok(), "deposed before it was committed, for all it knows");
         assert!(logs.leads(GROUP, 3, 3, 0).is_err());
         assert!(logs.committed(GROUP, 3, 1, 0).is_err());
+    }
+
+    #[test]
+    fn a_purge_that_a_crash_undoes_loses_no_entry() {
+        let mut logs = Logs::default();
+        logs.written(GROUP, 1, entry(1, 1, 0)).unwrap();
+        logs.committed(GROUP, 1, 1, 0).unwrap();
+        logs.committed(GROUP, 1, 1, 1).unwrap();
+        assert!(logs.leads(GROUP, 1, 2, 0).is_ok());
+        logs.went_back(GROUP, 1);
+        assert!(logs.leads(GROUP, 1, 2, 0).is_err());
     }
 
     #[test]
