@@ -7,7 +7,6 @@ use parking_lot::Mutex;
 use phoenixmldb_proto::admin::{GetTopologyResponse, Topology, TopologyNode};
 use phoenixmldb_proto::v1::QueryOrder;
 use prost::Message;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -73,7 +72,7 @@ impl Node {
         let state = Arc::new(Mutex::new(State { incarnation, peers: addresses(peers), ..State::default() }));
         let served = state.clone();
         let service = tower::service_fn(move |request: Request<Body>| {
-            std::future::ready(Ok::<_, Infallible>(served.lock().respond(&request)))
+            std::future::ready(Ok::<_, !>(served.lock().respond(&request)))
         });
         tokio::spawn(
             tonic::transport::Server::builder().serve_with_incoming(service, TcpListenerStream::new(listener)),

@@ -4,7 +4,6 @@
 //! each crate that makes or serves it. The generated code calls these functions instead, with the message types erased.
 
 use bytes::{Buf, Bytes};
-use std::convert::Infallible;
 use std::sync::Arc;
 use tonic::client::GrpcService;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EnabledCompressionEncodings, EncodeBuf, Encoder};
@@ -99,7 +98,7 @@ pub(crate) fn serve<T, B>(
     service: Arc<T>,
     request: http::Request<B>,
     method: fn(Arc<T>, Request<Bytes>) -> ResponseFuture,
-) -> BoxFuture<http::Response<tonic::body::Body>, Infallible>
+) -> BoxFuture<http::Response<tonic::body::Body>, !>
 where
     T: Send + Sync + 'static,
     B: Body<Error: Into<StdError> + Send> + Send + 'static,

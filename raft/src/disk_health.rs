@@ -104,7 +104,7 @@ impl DiskHealth {
     pub(crate) fn admits(&self, bytes: usize) -> bool {
         let charge = |used: usize| used.checked_add(bytes).filter(|used| *used <= EXHAUSTED_DISK_ALLOWANCE_BYTES);
         !self.takes_nothing()
-            || self.allowance_used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, charge).is_ok()
+            || self.allowance_used_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, charge).is_ok()
     }
 
     pub(crate) fn takes_nothing(&self) -> bool {

@@ -8,7 +8,7 @@ const ENCODING: u8 = 1;
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> Bytes {
     // Measuring does not read commands, whereas a growing buffer would copy them again and again.
-    let size = postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default());
+    let size = postcard::serialized_size(value);
     let mut bytes = vec![ENCODING; 1 + size.expect("plain data always encodes")];
     postcard::to_slice(value, &mut bytes[1..]).expect("plain data always encodes");
     Bytes::from(bytes)
@@ -27,11 +27,11 @@ where
     M: for<'a> Deserialize<'a>,
 {
     let bad = |reason: String| invalid(what, &reason);
-    let wrong = |error: postcard::Error| bad(error.to_string());
     match bytes.split_first() {
         Some((&ENCODING, rest)) => {
-            let (value, more) = postcard::take_from_bytes(rest).map_err(wrong)?;
-            let more = (!more.is_empty()).then(|| postcard::from_bytes(more)).transpose().map_err(wrong)?;
+            let (value, more) = postcard::take_from_bytes(rest).map_err(|error| bad(error.to_string()))?;
+            let more = (!more.is_empty()).then(|| postcard::from_bytes(more)).transpose();
+            let more = more.map_err(|error| bad(error.to_string()))?;
             Ok((value, more))
         }
         Some((version, _)) => Err(bad(format!("unknown encoding version {version}"))),

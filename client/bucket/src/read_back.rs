@@ -89,7 +89,7 @@ impl Bucket {
 
     /// Recognizes an object without reading it. After a single PUT, most servers use the MD5 digest as its ETag.
     pub(crate) fn is_listed_with(&self, key: &Path, content: &[u8]) -> bool {
-        let digest = format!("{:x}", Md5::digest(content));
+        let digest = hex::encode(Md5::digest(content));
         let listed = self.wait("list", key, self.listing(key.as_ref())).unwrap_or_default();
         let tag = listed.into_iter().find(|object| object.location == *key).and_then(|object| object.e_tag);
         tag.is_some_and(|tag| tag.trim_matches('"') == digest)

@@ -166,11 +166,10 @@ impl Archive {
             if entry.is_dir() {
                 continue;
             }
-            // Many programs write UTF-8 without setting its flag, and the library then decodes code page 437.
-            let path = std::str::from_utf8(entry.name_raw()).unwrap_or(entry.name());
+            let path = entry.name()?;
             let files = paths.get(entry.name_raw()).copied().unwrap_or(1);
-            (0..files).try_for_each(|_| count_path(&mut path_bytes, path))?;
-            let (path, bytes, is_link) = (path.to_owned(), entry.size(), entry.is_symlink());
+            (0..files).try_for_each(|_| count_path(&mut path_bytes, &path))?;
+            let (path, bytes, is_link) = (path.into_owned(), entry.size(), entry.is_symlink());
             let parts = match parts(&path) {
                 _ if entry.encrypted() => Err("it is encrypted"),
                 _ if is_link => Err("a link"),

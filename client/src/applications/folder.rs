@@ -102,7 +102,7 @@ fn unreadable(path: &Path, error: &std::io::Error) -> ClientError {
 }
 
 fn sha256(content: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(content))
+    hex::encode(Sha256::digest(content))
 }
 
 impl Application {

@@ -45,6 +45,10 @@ pub const ESTABLISHED_AFTER_MS: u64 = 30_000;
 /// and the time that a node needs to find the new leader; shorter than a caller waits.
 pub const HEARTBEAT_WAIT_MS: u64 = 800;
 
+/// Longest time that `secure peers` waits for nodes to report their certificates, in milliseconds. A script may run it right
+/// after the bootstrap, when a node needs one heartbeat to get its certificate, and another to report it.
+pub const CERTIFICATE_WAIT_MS: u64 = 3 * HEARTBEAT_INTERVAL_MS;
+
 /// Time between two checks whether these heartbeats have arrived, in milliseconds: short for a caller who waits.
 pub const HEARTBEAT_POLL_MS: u64 = 20;
 

@@ -1,12 +1,15 @@
 //! How closed the cluster is, and what is in the way of closing it further.
 
 use crate::controller::Controller;
+use crate::limits::{CERTIFICATE_WAIT_MS, HEARTBEAT_POLL_MS};
 use crate::security_view::view;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{NodeCertificate, SecurityView};
 use phoenixmldb_state::{ClusterState, Command, NodeSecurityStep};
 use phoenixmldb_types::{Code, Feature, SecurityLevel, boxed};
 use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 fn check_encryption_level(level: SecurityLevel) -> Result<(), PublicError> {
     if level == SecurityLevel::Login {
@@ -31,6 +34,17 @@ impl Controller {
         let message = format!("these nodes would be locked out: {}", blocked.join("; "));
         let help = if state.security.level == SecurityLevel::Open { " tls" } else { "" };
         Err(PublicError::new(Code::Refused, message).help(format!("phoenixmldb-cluster secure{help}")))
+    }
+
+    /// As [`Self::check_certificates`]. A node that has just got its certificate may not have reported it yet.
+    async fn wait_for_certificates(&self, state: &ClusterState) -> Result<(), PublicError> {
+        let deadline = Instant::now() + Duration::from_millis(CERTIFICATE_WAIT_MS);
+        loop {
+            match self.check_certificates(state) {
+                Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(HEARTBEAT_POLL_MS)).await,
+                checked => return checked,
+            }
+        }
     }
 
     /// Error: a node may still need the older of two authorities, which counts no more after another change.
@@ -89,8 +103,7 @@ impl Controller {
             return Ok(());
         }
         if level >= SecurityLevel::Peers && state.security.level < SecurityLevel::Peers {
-            self.wait_for_heartbeats().await;
-            self.check_certificates(&state)?;
+            self.wait_for_certificates(&state).await?;
         }
         if level >= SecurityLevel::Clients && state.security.level < SecurityLevel::Clients && !force {
             self.wait_for_heartbeats().await;

@@ -267,7 +267,7 @@ impl Process {
                     return Err(self.duplicate(claim));
                 }
                 // A duplicate with the worse claim ends as soon as it notices this process.
-                return Ok(Some(other).filter(|_| !own.is_duplicate_of(&claim)));
+                return Ok((!own.is_duplicate_of(&claim)).then_some(other));
             }
             Ok(Err(rule)) => {
                 tracing::warn!(%address, %rule, "cannot decode a greeting");

@@ -86,7 +86,7 @@ fn index_conditions<'a>(
         let texts = values.iter().filter(|range| matches!(range, ValueRange::Texts(..))).count();
         // The canonical spelling of a JSON number is a second text of the same value.
         let has_one_kind = (texts == 0 || texts == values.len()) && !condition.json.by_canonical_number;
-        let kind = Some(texts > 0).filter(|_| has_marks(&index) && has_one_kind);
+        let kind = (has_marks(&index) && has_one_kind).then_some(texts > 0);
         let casts_additional = texts < values.len() && (condition.is_text_node || condition.any_namespace);
         let failing = casts_additional.then(|| Posting::additional_no_number(index.key).range(&[]));
         let postings = values.iter().flat_map(|range| posting::ranges(range, &[], index.key)).chain(failing).collect();

@@ -29,6 +29,6 @@ impl Delivery {
         if !self.needs_length {
             return Ok(response);
         }
-        spool::with_length(response, Some(&self.create_file).filter(|_| !is_in_memory)).await
+        spool::with_length(response, (!is_in_memory).then_some(&self.create_file)).await
     }
 }

@@ -63,7 +63,7 @@ impl Reservation {
         let fits = |used: usize| bytes <= held || used - held + bytes <= max;
         // The loser of a race releases its share in the same step, so that the winner is not refused as well.
         let resized = |used: usize| Some(used - held + if fits(used) { bytes } else { 0 });
-        if !budget.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, resized).is_ok_and(fits) {
+        if !budget.used_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, resized).is_ok_and(fits) {
             self.bytes = 0;
             let message = format!("other requests are using this node's {} MiB of memory for bodies", max >> 20);
             return Err(

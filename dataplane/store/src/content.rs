@@ -92,7 +92,7 @@ pub fn load(
             let Some(piece) = Some(read(place)?).filter(|block| doctype::has_piece(block)) else { break };
             blocks[place] = piece;
         }
-        let places = (0u32..).take(count).map(|place| Some(place).filter(|_| blocks[place as usize].is_empty()));
+        let places = (0u32..).take(count).map(|place| blocks[place as usize].is_empty().then_some(place));
         references = Some(BlockReferences { source: BlockSource::Version(info.commit_ts), places: places.collect() });
     }
     let place = info.blocks.iter().position(|(label, _)| *label == metadata::LABEL);

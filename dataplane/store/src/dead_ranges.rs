@@ -82,7 +82,6 @@ pub struct CurrentPostings<'a> {
 }
 
 impl<'a> CurrentPostings<'a> {
-    #[must_use]
     pub fn scan(self, mut keys: Range<Vec<u8>>, is_descending: bool) -> Scan<'a> {
         let open = move |keys: &Range<Vec<u8>>| -> Scan<'a> {
             match is_descending {

@@ -245,7 +245,7 @@ impl Structure {
 
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        postcard::to_stdvec(self).expect("every collection of a summary has a length")
+        postcard::to_vec(self).expect("every collection of a summary has a length")
     }
 
     /// `None` if the bytes are not those of a summary.

@@ -304,7 +304,7 @@ impl QueryBudget {
     /// Gives retained bytes back.
     pub fn release(&self, bytes: u64) {
         let given_back = |retained: u64| Some(retained.saturating_sub(bytes));
-        let done = self.retained_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, given_back);
+        let done = self.retained_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, given_back);
         done.expect("there is always a next value");
     }
 

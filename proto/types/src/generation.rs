@@ -102,6 +102,8 @@ features! {
     SecureDefaults: 15, "a list of trusted hosts";
     /// Restores that keep the dates and versions of documents.
     WholeBackups: 15, "restoring dates and versions";
+    /// Text indexes whose words follow version 18 of Unicode.
+    Unicode18Words: 15, "a text index with the words of Unicode 18";
     /// Indexes on lower-cased values, and unique indexes that constrain a name at every depth.
     ExactConstraints: 15, "an index with lower-case() or a unique index with //";
     /// Value directories that the leaders of the shards build, that can be canceled, and that are removed as a range of keys.

@@ -14,7 +14,7 @@ const VALUES_SINCE: u32 = Feature::TypedJson.generation();
 const CLAIMS_SINCE: u32 = Feature::TypedJson.generation();
 
 /// The oldest current format of a text index. Tokenization and the numbering of nodes are part of it.
-const WORDS_SINCE: u32 = Feature::ExhaustiveIndexes.generation();
+const WORDS_SINCE: u32 = Feature::Unicode18Words.generation();
 
 /// The oldest current format of an index on the values of metadata.
 const METADATA_SINCE: u32 = Feature::ExhaustiveIndexes.generation();
@@ -112,15 +112,14 @@ impl IndexFormat {
     }
 
     pub(crate) fn is_current(self, entries: Entries) -> bool {
-        let has_last_words = self.words_version == LAST_WORDS_VERSION;
-        let (since, has_last_flags) = match entries {
-            Entries::Values => (VALUES_SINCE, true),
-            Entries::Claims => (CLAIMS_SINCE, true),
-            Entries::Words => (WORDS_SINCE, has_last_words && self.is_segmented),
-            Entries::Metadata => (METADATA_SINCE, true),
-            Entries::MetadataWords => (WORDS_SINCE.max(METADATA_SINCE), has_last_words),
+        let since = match entries {
+            Entries::Values => VALUES_SINCE,
+            Entries::Claims => CLAIMS_SINCE,
+            Entries::Words => WORDS_SINCE,
+            Entries::Metadata => METADATA_SINCE,
+            Entries::MetadataWords => WORDS_SINCE.max(METADATA_SINCE),
         };
-        let flagged = if self.is_exhaustive && has_last_flags { Feature::ExhaustiveIndexes.generation() } else { 0 };
+        let flagged = if self.is_exhaustive { Feature::ExhaustiveIndexes.generation() } else { 0 };
         self.generation.max(flagged) >= since
     }
 
@@ -157,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_the_last_flagged_indexes_only_words_and_metadata_are_current() {
+    fn of_the_last_flagged_indexes_only_those_on_metadata_are_current() {
         use Entries::{Claims, Metadata, MetadataWords, Values, Words};
         let current = |stored: &str| {
             let format: IndexFormat = serde_json::from_str(stored).unwrap();
@@ -168,9 +167,8 @@ mod tests {
         let covering = r#""is_extended":true,"is_covering":true,"is_segmented":true"#;
         assert_eq!(current("{}"), []);
         assert_eq!(current(&format!(r#"{{"words_version":4,{covering}}}"#)), []);
-        assert_eq!(current(&format!(r#"{{"words_version":3,{covering},"is_exhaustive":true}}"#)), [Metadata]);
         let last = format!(r#"{{"words_version":4,{covering},"is_exhaustive":true}}"#);
-        assert_eq!(current(&last), [Words, Metadata, MetadataWords]);
+        assert_eq!(current(&last), [Metadata]);
         assert_eq!(
             current(&format!(r#"{{"generation":{GENERATION}}}"#)),
             [Values, Claims, Words, Metadata, MetadataWords]

@@ -105,7 +105,6 @@ fn exit_with(error: &str, status: u8) -> ! {
 }
 
 /// Runs the `completion` command of a binary that has no output layer of its own.
-#[must_use]
 pub fn print_completion(completion: &Completion, grammar: Command) -> ExitCode {
     match std::io::stdout().lock().write_all(completion_script(completion.shell, grammar).as_bytes()) {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {

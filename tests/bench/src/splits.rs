@@ -104,7 +104,7 @@ async fn under_load(
     let mut requests = JoinSet::new();
     let arrivals = async {
         let mut ticks = interval(put_interval);
-        for number in 0.. {
+        for number in 0..=u32::MAX {
             let due = ticks.tick().await;
             let text = orders::order(number).0;
             if number % PUTS_PER_TRANSACTION == 0 {

@@ -54,8 +54,8 @@ async fn the_last_of_three_nodes_serves_stale_reads_and_no_writes() {
         })
         .await;
     }
-    for victim in 0..2 {
-        cluster.nodes[victim].kill().unwrap();
+    for victim in &mut cluster.nodes[..2] {
+        victim.kill().unwrap();
     }
     let since = Instant::now();
 

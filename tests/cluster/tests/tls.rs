@@ -10,7 +10,6 @@ use phoenixmldb_cluster_tests::{
     until, without_retries,
 };
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
-use phoenixmldb_status::balanced;
 use phoenixmldb_tls::{Authority, JoinToken, Signs, Subject, new_key};
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use phoenixmldb_types::{ClusterId, Identity, NodeName, RaftId};
@@ -134,9 +133,11 @@ async fn closed_to_strangers(folder: &Path) -> (LocalCluster, Client, PathBuf) {
     drop(ok(&cli(&[], &["init", "--node-id", "node1", "--cluster-id", "my-cluster", "--data", &data])));
     cluster.start().unwrap();
     let (client, at) = (client(cluster.endpoints()), cluster.endpoints());
-    // One node has fewer copies than wanted, and is not healthy.
-    until("the cluster is formed", || async { client.get_cluster().await.is_ok_and(|cluster| balanced(&cluster)) })
-        .await;
+    // A call of the client would count as that of an application without TLS, whereas a probe does not.
+    until("the node is ready", || async {
+        tokio::net::TcpStream::connect(&at[0]).await.is_ok() && get(&at[0], "/ready").await.status == 200
+    })
+    .await;
     let run = |args: &[&str]| tokio::task::block_in_place(|| cli(&at, args));
     let ca = folder.join("ca.crt");
     drop(ok(&run(&["secure", "peers", "--ca", &ca.display().to_string()])));

@@ -98,7 +98,7 @@ fn overwritten(random: &mut Random, seeds: &[Vec<u8>], pieces: &[Vec<u8>]) -> Ve
 
 /// Without this, tar readers would reject every edited header before they look at its fields.
 fn repair_tar_checksums(input: &mut [u8]) {
-    for header in input.chunks_exact_mut(512).filter(|block| block[257..].starts_with(b"ustar")) {
+    for header in input.as_chunks_mut::<512>().0.iter_mut().filter(|block| block[257..].starts_with(b"ustar")) {
         header[148..156].fill(b' ');
         let sum: u32 = header.iter().map(|byte| u32::from(*byte)).sum();
         header[148..155].copy_from_slice(format!("{sum:06o}\0").as_bytes());

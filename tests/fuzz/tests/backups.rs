@@ -30,7 +30,7 @@ const JSON_PIECES: &[&[u8]] = &[
 ];
 
 fn sha256(bytes: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(bytes))
+    hex::encode(Sha256::digest(bytes))
 }
 
 /// The compressed file for these lines, and a manifest that lists it.

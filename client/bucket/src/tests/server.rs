@@ -73,10 +73,10 @@ pub(super) fn error(status: u16, code: &str) -> Reply {
 
 pub(super) fn entry(key: &str, content: &[u8]) -> String {
     format!(
-        "<Contents><Key>{key}</Key><Size>{}</Size><ETag>\"{:x}\"</ETag>\
+        "<Contents><Key>{key}</Key><Size>{}</Size><ETag>\"{}\"</ETag>\
          <LastModified>2026-01-01T00:00:00Z</LastModified></Contents>",
         content.len(),
-        Md5::digest(content)
+        hex::encode(Md5::digest(content))
     )
 }
 

@@ -120,7 +120,7 @@ impl Put {
         PutOptions {
             no_overwrite: self.no_overwrite,
             if_version: self.if_version,
-            metadata: Some(metadata).filter(|_| !self.metadata.is_empty()),
+            metadata: (!self.metadata.is_empty()).then_some(metadata),
         }
     }
 }

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::{BufRead, Chain, Cursor, Read};
 
 /// Later ones win a tie: a comma is more likely to occur within a value.
-const DELIMITERS: [u8; 4] = [b'|', b',', b';', b'\t'];
+const DELIMITERS: [u8; 4] = *b"|,;\t";
 
 /// Consecutive non-ASCII bytes that Western European text does not have, but other legacy encodings do.
 const FOREIGN_RUN_BYTES: usize = 4;

@@ -18,7 +18,7 @@ pub(super) fn mark_command(request: ControlMarkRestoreRequest, now_ms: u64) -> R
     let containers: Result<Vec<_>, _> = containers.iter().map(|name| ContainerName::parse(name)).collect();
     let containers = containers.map_err(|error| invalid(error.to_string()))?;
     let restore = UnfinishedRestore { backup, backup_time, is_atomic: atomic };
-    let restored_at = Some(Timestamp(restored_timestamp)).filter(|_| atomic);
+    let restored_at = atomic.then_some(Timestamp(restored_timestamp));
     Ok(if finished {
         Command::EndRestore { containers, restore, restored_at, now_ms }
     } else {

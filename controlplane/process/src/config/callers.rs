@@ -8,7 +8,6 @@ use clap::builder::BoolishValueParser;
 use phoenixmldb_types::Network;
 use phoenixmldb_types::access::Hidden;
 use serde_json::Value;
-use std::convert::Infallible;
 use std::path::PathBuf;
 
 /// The rules of one node. Flags and the file have the same ones; what either switches on is on.
@@ -53,7 +52,7 @@ pub struct CallerRules {
     )]
     pub trusted_hosts: Vec<Network>,
     /// Admit only this key, with full access regardless of users; for the temporary server of phoenixmldb-admin restore
-    #[arg(long, env = "PHOENIXMLDB_PRIVATE_KEY", hide = true, value_parser = |key: &str| Ok::<_, Infallible>(Hidden(key.to_owned())))]
+    #[arg(long, env = "PHOENIXMLDB_PRIVATE_KEY", hide = true, value_parser = |key: &str| Ok::<_, !>(Hidden(key.to_owned())))]
     pub private_key: Option<Hidden>,
     #[command(flatten)]
     pub http: HttpRules,

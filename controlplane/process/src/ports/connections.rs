@@ -28,7 +28,6 @@ use phoenixmldb_raft::peer_connection::{Closing, PeerStream, REQUESTS_AGENT};
 use phoenixmldb_tls::Presented;
 use phoenixmldb_types::Connection;
 use phoenixmldb_types::clock::{Clock, SystemClock};
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -243,7 +242,7 @@ impl Server {
         mut request: Request<Incoming>,
         connection: &Connection,
         hang_up: &Arc<Notify>,
-    ) -> impl Future<Output = Result<Response<Answer>, Infallible>> + use<> {
+    ) -> impl Future<Output = Result<Response<Answer>, !>> + use<> {
         let connection = &self.proxies.borrow().resolve(connection, request.headers_mut());
         // Services ask for it with `remote_addr()`.
         request.extensions_mut().insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.client()) });

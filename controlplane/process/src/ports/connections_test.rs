@@ -264,7 +264,7 @@ async fn requests_of_other_nodes_are_served_while_replication_is_blocked() {
     let uri = format!("http://{}/", port.address());
     let endpoint = tonic::transport::Endpoint::from_shared(uri.clone()).unwrap().user_agent(REQUESTS_AGENT).unwrap();
     // Like a lasting stream, this is the first and only request of its connection.
-    let (frames, sent) = futures::channel::mpsc::unbounded::<Result<Bytes, Infallible>>();
+    let (frames, sent) = futures::channel::mpsc::unbounded::<Result<Bytes, !>>();
     let request = Request::post(uri).body(tonic::body::Body::new(Body::from_stream(sent))).unwrap();
     let response = endpoint.connect().await.unwrap().oneshot(request).await.unwrap();
     let mut replies = Body::new(response.into_body()).into_data_stream();

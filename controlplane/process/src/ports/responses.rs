@@ -179,7 +179,6 @@ mod tests {
     use super::*;
     use futures::{FutureExt, StreamExt};
     use http_body_util::BodyExt;
-    use std::convert::Infallible;
     use tokio::time::sleep;
 
     const LIMIT: Duration = Duration::from_millis(STALLED_MS_MAX);
@@ -220,7 +219,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_stream_with_nothing_to_send_is_not_stalled() {
-        let events = futures::stream::iter([Ok::<_, Infallible>(large())]).chain(futures::stream::pending());
+        let events = futures::stream::iter([Ok::<_, !>(large())]).chain(futures::stream::pending());
         let (body, hang_up) = response("/", Body::from_stream(events));
         assert!(tokio::time::timeout(10 * LIMIT, body.collect()).await.is_err());
         assert!(hang_up.notified().now_or_never().is_none());

@@ -173,7 +173,7 @@ fn only_value_indexes_begun_after_finalization_are_current() {
     assert!(!["generation", "converted", "enforced"].into_iter().any(is_new), "0.6.0 would diverge: {stored}");
     apply(&mut state, &Command::raise_generation(15, 2));
     fill(&mut state, "new");
-    assert_eq!((current(&state, "held"), current(&state, "new")), (vec![false, false, true, true], vec![true; 4]));
+    assert_eq!((current(&state, "held"), current(&state, "new")), (vec![false, false, false, true], vec![true; 4]));
     apply(&mut state, &change_indexes("held", IndexChange::rebuild(None)));
     assert_eq!(current(&state, "held"), [true; 4]);
     assert_eq!(ClusterState::from_bytes(&state.to_bytes()).unwrap(), state);

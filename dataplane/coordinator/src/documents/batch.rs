@@ -188,7 +188,7 @@ impl Coordinator {
             match encoded {
                 Ok(encoded) => {
                     names.push((place, name));
-                    contents.push((encoded, Some(*content).filter(|_| !is_incomplete)));
+                    contents.push((encoded, (!is_incomplete).then_some(*content)));
                 }
                 Err(error) => results[place] = Some(Err(error)),
             }

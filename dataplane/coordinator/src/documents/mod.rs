@@ -121,8 +121,7 @@ impl Coordinator {
         let encoded = encoded?;
         let validation = self.validation(document.container, deadline).await?;
         // The lines of the completed text are not those that the writer knows.
-        let (encoded, report) =
-            validation.of_document(encoded, Some(request.content).filter(|_| !is_incomplete)).await?;
+        let (encoded, report) = validation.of_document(encoded, (!is_incomplete).then_some(request.content)).await?;
         let admitted = self.admit_put(&validation, document, encoded, report, request.stamp, deadline).await?;
         let info = self.put_encoded(document, admitted.encoded, based_on, request, deadline).await?;
         Ok(DocumentInfo { warnings: admitted.warnings, ..info })

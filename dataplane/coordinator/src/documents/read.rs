@@ -75,7 +75,7 @@ impl Coordinator {
             let container = container.clone();
             async move {
                 let (this, container) = (&this, &container);
-                this.check_snapshot(container, read, Some(name).filter(|_| composed.is_none()))?;
+                this.check_snapshot(container, read, composed.is_none().then_some(name))?;
                 let read_named = |name| async move {
                     let document = DocumentRef { container, name };
                     match request.shard_key {

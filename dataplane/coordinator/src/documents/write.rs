@@ -84,7 +84,7 @@ impl SingleWrite<'_> {
                 CoordinatorError::WriteIdReused
             }
             Outcome::Refused(Refusal::GivenUp { winner, version, at }) => {
-                let winner = Some(TxnHandle(winner)).filter(|_| winner != Timestamp::ZERO);
+                let winner = (winner != Timestamp::ZERO).then_some(TxnHandle(winner));
                 CoordinatorError::WriteConflict {
                     container,
                     document,

@@ -30,7 +30,6 @@ use phoenixmldb_types::{Code, TxnHandle, boxed};
 use phoenixmldb_xquery::NoResolver;
 use phoenixmldb_xquery::Options;
 use phoenixmldb_xquery::functions::parsing::has_parameter_document;
-use std::convert::Infallible;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -44,14 +43,15 @@ struct AdmittedQuery {
 }
 
 /// Holds a query's place until the query is found waiting for its reader, so that slow readers keep out nobody. Never returns.
-async fn hold_while_working<T>(slot: Slot, result: &mpsc::Sender<T>) -> Infallible {
+async fn hold_while_working<T>(slot: Slot, result: &mpsc::Sender<T>) -> ! {
     loop {
         tokio::time::sleep(Duration::from_millis(SLOW_READER_POLL_MS)).await;
         if result.capacity() == 0 {
-            drop(slot);
-            return std::future::pending().await;
+            break;
         }
     }
+    drop(slot);
+    std::future::pending().await
 }
 
 /// Functions and validators may wrap the error of a canceled request in one of their own, which clients would not retry.

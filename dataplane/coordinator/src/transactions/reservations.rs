@@ -125,7 +125,7 @@ impl Coordinator {
             return Some(conflict(container, name, Some(holder.handle()), 0));
         }
         let Refusal::Conflict { container, name, version, writer } = refusal else { return None };
-        let winner = Some(TxnHandle(*writer)).filter(|_| writer != version && *writer != Timestamp::ZERO);
+        let winner = (writer != version && *writer != Timestamp::ZERO).then_some(TxnHandle(*writer));
         Some(conflict(container, name, winner, version.0))
     }
 

@@ -83,7 +83,7 @@ impl Coordinator {
             after: None,
             count: LOOKUP_ENTRIES_MAX,
             read,
-            schema_revision: Some(container.rules.schema_revision).filter(|_| !planted::on(Bug::LookupPastDrop)),
+            schema_revision: (!planted::on(Bug::LookupPastDrop)).then_some(container.rules.schema_revision),
         };
         follow_splits(|| async {
             let shard = self.router().locate_hash(hash_of(container, prefix))?.id;

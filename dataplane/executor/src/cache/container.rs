@@ -67,7 +67,7 @@ impl Allowance<'_> {
         // Growing in steps spares the threads a shared write for each document.
         let more = (bytes + bytes / 8).min(self.bytes_max).saturating_sub(self.bytes);
         let grow = |all: usize| Some(all + more).filter(|all| *all <= self.building_bytes_max);
-        if self.building_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow).is_ok() {
+        if self.building_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, grow).is_ok() {
             self.bytes += more;
         }
         bytes <= self.bytes

@@ -71,7 +71,7 @@ fn names(disposition: &[u8], encoding: &'static Encoding) -> Result<(String, Opt
 async fn multipart(body: Bytes, content_type: &str) -> Result<Vec<(String, Field)>, Problem> {
     let malformed = |error: multer::Error| Problem::invalid(format!("the multipart form is malformed: {error}"));
     let boundary = multer::parse_boundary(content_type).map_err(malformed)?;
-    let mut form = multer::Multipart::new(futures::stream::iter([Ok::<_, std::convert::Infallible>(body)]), boundary);
+    let mut form = multer::Multipart::new(futures::stream::iter([Ok::<_, !>(body)]), boundary);
     let mut parts = Vec::new();
     let mut label = None;
     while let Some(part) = form.next_field().await.map_err(malformed)? {

@@ -25,7 +25,6 @@ use phoenixmldb_types::Code;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
-use std::convert::Infallible;
 
 /// A JSON request. Its members override the URL parameters.
 #[derive(Deserialize, Default)]
@@ -129,7 +128,7 @@ pub(crate) async fn run(context: Context, mut body: RequestBody) -> Result<Respo
         let (line, has_more) = next_line(&mut messages, &token).await;
         Some((format!("{line}\n"), has_more.then_some((messages, token))))
     });
-    let mut response = Response::new(Body::from_stream(lines.fuse().map(Ok::<_, Infallible>)));
+    let mut response = Response::new(Body::from_stream(lines.fuse().map(Ok::<_, !>)));
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(NDJSON));
     // nginx would otherwise hold back the token and the progress.
     response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));

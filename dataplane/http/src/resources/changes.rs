@@ -23,7 +23,6 @@ use phoenixmldb_proto::v1::{
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_DEFAULT;
 use phoenixmldb_types::{Timestamp, units};
 use serde_json::{Value, json};
-use std::convert::Infallible;
 use std::time::Duration;
 
 fn version_view(version: &DocumentVersion) -> Value {
@@ -179,7 +178,7 @@ async fn stream(mut feed: Feed, wait_ms: u32, is_head: bool) -> Result<Response,
             }
         }
     });
-    let chunks = futures::stream::iter([first]).chain(rest).map(Ok::<Bytes, Infallible>);
+    let chunks = futures::stream::iter([first]).chain(rest).map(Ok::<Bytes, !>);
     let mut response = Response::new(Body::from_stream(chunks));
     response.extensions_mut().insert(SelfDelimiting);
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(EVENT_STREAM));

@@ -67,6 +67,25 @@ pub(super) struct NodeValue<'a> {
     pub(super) is_nilled: bool,
 }
 
+/// How a violation shows a value. The joined text of a structure would mislead.
+#[derive(Clone, Copy)]
+enum Shown<'a> {
+    Text(&'a str),
+    Structure(&'static str),
+}
+
+impl Shown<'_> {
+    fn in_message(self) -> String {
+        match self {
+            Self::Structure(description) => description.to_owned(),
+            Self::Text(text) => {
+                let end = text.char_indices().nth(SHOWN_VALUE_CHARS_MAX).map_or(text.len(), |(end, _)| end);
+                format!("{:?}{}", &text[..end], if end < text.len() { "…" } else { "" })
+            }
+        }
+    }
+}
+
 #[derive(Default)]
 struct Occurrences {
     /// The value as a violation shows it. Empty unless the index is unique.
@@ -119,39 +138,44 @@ impl PartValues {
     pub(super) fn add(&mut self, node: NodeValue<'_>, at: Match, is_item: bool, locate: &mut dyn FnMut() -> Place) {
         let NodeValue { text, json, .. } = node;
         at.paths().for_each(|path| self.least_depths[path] = self.least_depths[path].min(at.depth));
+        let shown = match (json, node.structure) {
+            (Some(JsonValue::Object), _) => Shown::Structure("an equal object"),
+            (None, Some(_)) if self.compares_structures() => Shown::Structure("an element with equal children"),
+            _ => Shown::Text(text),
+        };
         let for_lookups = Match { paths: 0, ..at };
         let if_fit = |identity: Result<Option<Identity>, Unfit>| identity.or(Ok(None));
         match (json, node.structure) {
             (Some(JsonValue::Null), _) => {}
             _ if self.is_outdated && is_item => {}
             (Some(JsonValue::Array | JsonValue::Object), _) if self.is_outdated => {
-                self.insert(if_fit(outdated_identity(self.value_type, text)), text, at, locate);
+                self.insert(if_fit(outdated_identity(self.value_type, text)), shown, at, locate);
             }
-            _ if self.is_outdated => self.insert(outdated_identity(self.value_type, text), text, at, locate),
+            _ if self.is_outdated => self.insert(outdated_identity(self.value_type, text), shown, at, locate),
             (Some(JsonValue::Array), _) => {}
             (Some(JsonValue::Object), digest) => {
                 let digest = digest.filter(|_| self.value_type == IndexType::String).ok_or(Unfit);
-                self.insert(digest.map(|digest| Some(Identity::of_structure(digest))), text, at, locate);
+                self.insert(digest.map(|digest| Some(Identity::of_structure(digest))), shown, at, locate);
             }
             _ if node.is_nilled && text.is_empty() => {}
             _ if node.is_nilled && text.trim_ascii().is_empty() => {
-                self.insert(if_fit(Identity::of(self.value_type, text)), text, for_lookups, locate);
+                self.insert(if_fit(Identity::of(self.value_type, text)), shown, for_lookups, locate);
             }
             (_, Some(digest)) if self.compares_structures() => {
-                self.insert(Ok(Some(Identity::of_structure(digest))), text, at, locate);
-                self.insert(Identity::of(self.value_type, text), text, for_lookups, locate);
+                self.insert(Ok(Some(Identity::of_structure(digest))), shown, at, locate);
+                self.insert(Identity::of(self.value_type, text), Shown::Text(text), for_lookups, locate);
             }
             (Some(JsonValue::Number), _) if json_number::is_respelled(text) => {
-                self.insert(Identity::of(self.value_type, &json_number::canonical(&text.into())), text, at, locate);
+                self.insert(Identity::of(self.value_type, &json_number::canonical(&text.into())), shown, at, locate);
             }
-            _ => self.insert(Identity::of(self.value_type, text), text, at, locate),
+            _ => self.insert(Identity::of(self.value_type, text), shown, at, locate),
         }
     }
 
     fn insert(
         &mut self,
         identity: Result<Option<Identity>, Unfit>,
-        text: &str,
+        value: Shown<'_>,
         at: Match,
         locate: &mut dyn FnMut() -> Place,
     ) {
@@ -162,8 +186,7 @@ impl PartValues {
         };
         let Occurrences { shown, nodes } = self.values.entry(identity).or_default();
         if self.is_unique && nodes.is_empty() {
-            let end = text.char_indices().nth(SHOWN_VALUE_CHARS_MAX).map_or(text.len(), |(end, _)| end);
-            *shown = format!("{:?}{}", &text[..end], if end < text.len() { "…" } else { "" });
+            *shown = value.in_message();
         }
         // Only pairing needs every node.
         if self.is_unique && (self.is_compound || nodes.iter().all(|(known, _)| *known != at)) {

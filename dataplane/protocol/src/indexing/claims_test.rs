@@ -163,6 +163,8 @@ fn a_claim_tells_its_path_and_the_beginning_of_its_value() {
         format!("{} {}", source.path, source.value)
     };
     assert_eq!(source("(@c, p)", "<r><p c='EUR'>1\n</p></r>"), r#"(/r/p/@c, /r/p) ("EUR", "1\n")"#);
+    assert_eq!(source("@xml:id", "<p xml:id='a'/>"), r#"/p/@xml:id "a""#);
+    assert_eq!(source("k", r#"{"k":{"a":1,"b":2}}"#), "/map/k an equal object");
     let long = "ü".repeat(SHOWN_VALUE_CHARS_MAX);
     assert_eq!(source("p", &format!("<p>{long}x</p>")), format!("/p \"{long}\"…"));
 }

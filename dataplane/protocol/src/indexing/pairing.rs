@@ -48,15 +48,16 @@ impl Places {
         self.open.truncate(depth);
     }
 
-    /// The local names from the root to a node.
+    /// The names from the root to a node, as the document spells them.
     pub(super) fn path(&self, place: Place) -> String {
         let mut path = String::new();
         for node in std::iter::successors(self.nodes.get(place), |node| self.nodes.get(node.parent?)) {
-            if path.len() + node.name.local.len() > SHOWN_PATH_BYTES_MAX {
+            let QName { prefix, local, .. } = &node.name;
+            if path.len() + prefix.len() + local.len() > SHOWN_PATH_BYTES_MAX {
                 return format!("…{path}");
             }
-            path.insert_str(0, &node.name.local);
-            path.insert_str(0, if node.is_attribute { "/@" } else { "/" });
+            let (axis, colon) = (if node.is_attribute { "/@" } else { "/" }, if prefix.is_empty() { "" } else { ":" });
+            path = [axis, prefix, colon, local, &path].concat();
         }
         path
     }

@@ -94,8 +94,11 @@ struct Vocabulary {
 
 impl Vocabulary {
     fn number(&mut self, name: &str) -> u32 {
-        *self.numbers.entry_ref(name).or_insert_with(|| {
-            self.names.push(name.into());
+        if let Some(number) = self.numbers.get(name) {
+            return *number;
+        }
+        *self.numbers.entry(name.into()).or_insert_with_key(|name| {
+            self.names.push(name.clone());
             self.types.push(ElementType::default());
             u32::try_from(self.names.len() - 1).expect("the size of a bundle is limited")
         })

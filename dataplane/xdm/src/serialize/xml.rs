@@ -104,8 +104,8 @@ const BLOCK_BYTES: usize = 32;
 fn plain_bytes(bytes: &[u8]) -> usize {
     let is_special =
         |byte: u8| (byte < b' ') | (byte == b'<') | (byte == b'>') | (byte == b'&') | (byte == b'"') | (byte >= 0x7F);
-    let is_plain = |block: &&[u8]| !block.iter().fold(false, |found, byte| found | is_special(*byte));
-    BLOCK_BYTES * bytes.chunks_exact(BLOCK_BYTES).take_while(is_plain).count()
+    let is_plain = |block: &&[u8; BLOCK_BYTES]| !block.iter().fold(false, |found, byte| found | is_special(*byte));
+    BLOCK_BYTES * bytes.as_chunks::<BLOCK_BYTES>().0.iter().take_while(is_plain).count()
 }
 
 pub(super) fn escape(out: &mut String, text: &str, in_attribute: bool) {

@@ -110,8 +110,7 @@ impl Scopes {
         if let Some(reader) = self.reader {
             self.frames[home].readers.entry(slot).or_default().push(reader);
         }
-        for level in home + 1..depth {
-            let frame = &mut self.frames[level];
+        for frame in self.frames.iter_mut().take(depth).skip(home + 1) {
             let known = frame.captured.iter().find(|(known, from, _)| known == name && *from == slot);
             slot = match known {
                 Some((_, _, inner)) => *inner,

@@ -64,7 +64,7 @@ impl FragmentPlan {
     fn of(text: &str, compiled: Compiled) -> Self {
         let body = &compiled.program.body;
         let without_indexes = is_without_indexes(text);
-        let indexed = Some(&compiled).filter(|_| !without_indexes);
+        let indexed = (!without_indexes).then_some(&compiled);
         let reduction = reduction(text, body);
         let combine = Combine::of(body).map(|(combine, _)| combine);
         let is_partial = combine.is_some() || matches!(reduction, Reduction::Merge);

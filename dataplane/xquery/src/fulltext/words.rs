@@ -291,7 +291,9 @@ mod tests {
 
     #[test]
     fn another_version_of_unicode_outdates_text_indexes() {
-        assert_eq!(unicode_segmentation::UNICODE_VERSION, (17, 0, 0), "raise WORDS_SINCE in types::migrations");
+        assert_eq!(unicode_segmentation::UNICODE_VERSION, (18, 0, 0), "raise WORDS_SINCE in types::migrations");
+        // The standard library folds the case of words, and of the values in an index on `lower-case()`.
+        assert_eq!(char::UNICODE_VERSION, (18, 0, 0), "raise WORDS_SINCE and VALUES_SINCE in types::migrations");
     }
 
     #[test]

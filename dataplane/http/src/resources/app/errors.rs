@@ -158,20 +158,20 @@ impl Visit {
     pub(super) async fn explain(&mut self, snapshot: &Snapshot, mut failure: Failure<'_>) -> Result<Response, Problem> {
         let table = &*snapshot.table;
         if self.cross_site.is_some() && self.admission.is_none() {
-            return Err(failure.problem);
+            return Err(*failure.problem);
         }
         // The gate has refused the caller, and has logged that.
         if failure.problem.error.code == Code::Unauthenticated || lacks_call_grant(&failure.problem) {
-            return Err(failure.problem);
+            return Err(*failure.problem);
         }
         let codes = codes(&failure.problem);
         let page = error_page(table, &self.target, failure.endpoint, &codes);
         let audience = self.audience(table, &failure, page);
         let identity = self.context.services.for_endpoint(&audience).authenticate().await?;
         if audience.is_public && !identity.open && identity.user.is_empty() {
-            let problem = failure.problem;
-            failure.problem =
-                if is_confidential(&problem) { without_details(problem, failure.endpoint) } else { problem };
+            if is_confidential(&failure.problem) {
+                *failure.problem = without_details(*failure.problem, failure.endpoint);
+            }
             failure.problem.error.metadata.retain(|key, _| key == "http_status");
         }
         let mut shown = self.show(snapshot, &failure, &codes).await;

@@ -54,7 +54,7 @@ struct Visit {
 
 /// Why a request has no response yet.
 struct Failure<'a> {
-    problem: Problem,
+    problem: Box<Problem>,
     endpoint: Option<&'a Endpoint>,
     /// Who may call what has failed. `None`: nothing has the path.
     audience: Option<Arc<EndpointCall>>,
@@ -67,7 +67,7 @@ struct Failure<'a> {
 impl<'a> Failure<'a> {
     fn new(problem: Problem, endpoint: Option<&'a Endpoint>) -> Self {
         let audience = endpoint.map(|endpoint| endpoint.call.clone());
-        Self { problem, endpoint, audience, is_verified: false, allowed: BTreeSet::new() }
+        Self { problem: Box::new(problem), endpoint, audience, is_verified: false, allowed: BTreeSet::new() }
     }
 
     /// Only a caller who may know the endpoints learns which methods and media types they have.
@@ -95,7 +95,7 @@ impl<'a> Failure<'a> {
 
     fn into_response(self, visit: &Visit) -> Result<Response, Problem> {
         if self.problem.status != StatusCode::METHOD_NOT_ALLOWED || self.allowed.is_empty() {
-            return Err(self.problem);
+            return Err(*self.problem);
         }
         Ok(method_not_allowed(&visit.context.method, &self.allowed.iter().map(String::as_str).collect::<Vec<_>>()))
     }

@@ -114,7 +114,7 @@ impl Marker<'_> {
             let (first, last) = facts.place.sorted;
             let is_mixed = (first..last).contains(&depth) && !facts.reads_impure;
             let reuse = if is_mixed { Reuse::SortedPass } else { Reuse::NextPass };
-            return Some(reuse).filter(|_| !holds_documents || depth <= facts.place.outer_depth);
+            return (!holds_documents || depth <= facts.place.outer_depth).then_some(reuse);
         }
         let others = facts.inputs.others;
         let has_fewer_inputs = depth == 0 && others != around.others && others & !around.others == 0;
