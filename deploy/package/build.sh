@@ -101,7 +101,6 @@ build_tarball() {
     install -D -t "$root/share/phoenixmldb/systemd" -m 644 deploy/systemd/*
     install -D -t "$root/share/phoenixmldb/config" -m 644 deploy/package/config/*
     cp -r deploy/observability "$root/share/phoenixmldb/"
-    install -m 644 LICENSE "$root/"
     install -m 755 deploy/package/install.sh "$root/"
     archive "$root" "$out/$name.tar.gz"
     (cd "$out" && sha256sum "$name.tar.gz" >"$name.tar.gz.sha256")

@@ -17,7 +17,9 @@ stage_help() {
 # Writes the manual, and the licenses of the code in some Cargo packages: stage_documentation DIRECTORY PACKAGE...
 stage_documentation() {
     mkdir -p "$1"
-    cp -r README.md CHANGELOG.md docs "$1/"
+    cp -r README.md CHANGELOG.md CONTRIBUTING.md LICENSE docs "$1/"
+    # The manual links to these.
+    cp --parents deploy/helm/phoenixmldb/values.yaml deploy/observability/alerts.yml "$1/"
     deploy/package/licenses.py "${@:2}" >"$1/THIRD-PARTY-LICENSES"
 }
 

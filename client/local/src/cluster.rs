@@ -144,8 +144,9 @@ impl Drop for LocalNode {
 /// The path of another program of ours, beside the running one.
 pub fn sibling(name: &str) -> Result<PathBuf, LocalError> {
     let own = std::env::current_exe().map_err(LocalError::io)?;
-    // A test program lies in a folder below the programs.
-    let found = own.ancestors().skip(1).take(2).map(|folder| folder.join(name)).find(|path| path.exists());
+    // Cargo puts a test program into `build/PACKAGE/HASH/out`, below the other programs.
+    let build = own.ancestors().nth(4).filter(|folder| folder.ends_with("build"));
+    let found = [own.as_path()].into_iter().chain(build).map(|at| at.with_file_name(name)).find(|path| path.exists());
     found.ok_or_else(|| {
         let why = format!("{name} is not in the same directory as {}", own.display());
         LocalError::new(

@@ -235,8 +235,11 @@ mod tests {
         let mut batch = Batch::default();
         for (index, kind) in [0, 1, 2, u32::MAX].into_iter().flat_map(|index| [0, 1, u8::MAX].map(|kind| (index, kind)))
         {
-            let noise = (0..RECLAIMED_BYTES_MIN / 8).flat_map(|number| xxh3_64(&number.to_be_bytes()).to_be_bytes());
-            batch.put(Cf::Index, key(index, kind), noise.collect());
+            // Sizes are estimated by blocks, so the values must be smaller than a block.
+            for number in 0..RECLAIMED_BYTES_MIN / 256 {
+                let noise = (0..32).flat_map(|part: u64| xxh3_64(&(number * 32 + part).to_be_bytes()).to_be_bytes());
+                batch.put(Cf::Index, [key(index, kind), number.to_be_bytes().to_vec()].concat(), noise.collect());
+            }
         }
         engine.write(batch).unwrap();
         engine.flush().unwrap();

@@ -155,6 +155,15 @@ fn a_value_without_room_to_be_remembered_is_computed_again() {
 }
 
 #[test]
+fn an_index_of_keys_leaves_out_the_items_that_a_guard_excludes() {
+    let query = "let $sizes := (1 to 40, 1000000) ! . return
+        sum(for $n in /all/reading/count(preceding-sibling::*) return $sizes[. lt 100][sum((1 to .) ! (. mod 2)) = $n])";
+    let (sum, steps) = run(query, true, &readings(4));
+    assert_eq!(sum, "21");
+    assert!(steps < 100_000, "{steps}");
+}
+
+#[test]
 fn paths_and_references_are_the_same_with_an_index() {
     let items: String = (0..50).map(|n| format!("<a id='a{n}' to='a{} a7'/>t<b/><!--c-->", n / 2)).collect();
     let text = format!("<!DOCTYPE r [<!ATTLIST a id ID #IMPLIED to IDREFS #IMPLIED>]><r>{items}</r>");

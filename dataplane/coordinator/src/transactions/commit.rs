@@ -189,7 +189,7 @@ impl Coordinator {
             entries,
             reads: validated,
             value_entries,
-            _admitted: admitted,
+            admitted: admitted.into(),
         };
         let open_ms = u64::try_from(transaction.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
         // This node's clock and the clock group drift apart, and the time of the clock group may have jumped.
@@ -304,7 +304,7 @@ impl Coordinator {
             entries: entries.iter().filter(|(key, _)| !is_by_name(key)).cloned().collect(),
             reads: Reads::default(),
             value_entries,
-            _admitted: admitted,
+            admitted: admitted.into(),
         };
         let plan = self.plan(&footprint, deadline).await?;
         let anchor = plan.anchor;

@@ -33,7 +33,7 @@ pub(crate) struct Footprint {
     pub(crate) reads: Reads,
     pub(crate) value_entries: Vec<EntryChange>,
     /// The share of the node's memory that those entries take.
-    pub(crate) _admitted: Option<tokio::sync::OwnedSemaphorePermit>,
+    pub(crate) admitted: parking_lot::Mutex<Option<tokio::sync::OwnedSemaphorePermit>>,
 }
 
 /// A footprint on the shards of one map.

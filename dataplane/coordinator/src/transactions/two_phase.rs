@@ -138,6 +138,10 @@ impl CommitDriver {
                 match action {
                     Action::Answer(verdict) => {
                         reach("before", "answer").await;
+                        // The cleanup waits for the same shard, which must not keep other large commits waiting.
+                        if matches!(verdict, Verdict::Unreachable(_) | Verdict::Expired | Verdict::Unknown) {
+                            self.footprint.admitted.lock().take();
+                        }
                         if let Some(answer) = answer.take() {
                             answer(self.result(verdict));
                         }

@@ -114,8 +114,8 @@ impl Sweep {
             let outcomes = Account::default().scope(join_all(deletes)).await;
             let count = outcomes.iter().filter(|outcome| outcome.is_ok()).count();
             deleted += count;
-            // The others would wait for the same fault, one after another.
-            if count == 0 {
+            // The others would wait for the same fault, one after another. Documents that fail quickly hold up nothing.
+            if count == 0 && begun.elapsed() >= limit {
                 break;
             }
         }

@@ -87,6 +87,11 @@ impl<'p> Equality<'p> {
         })
     }
 
+    /// The conditions before it.
+    fn guards(self) -> impl Iterator<Item = &'p Plan> {
+        conjuncts(self.predicates).take_while(move |plan| !std::ptr::eq(*plan, self.plan))
+    }
+
     /// Whether the left side is the key. `None` unless one side depends only on the item, and the other not on it.
     fn is_key_left(self) -> Option<bool> {
         let (left, right) = (dependencies(self.left), dependencies(self.right));
@@ -94,9 +99,7 @@ impl<'p> Equality<'p> {
         let (key, probe) = if is_key_left { (&left, &right) } else { (&right, &left) };
         let is_repeatable = [key, probe].iter().all(|side| side.pure && !side.fixed);
         // Conditions that depend only on the item have raised their errors in the first search.
-        let mut earlier =
-            conjuncts(self.predicates).take_while(|plan| !std::ptr::eq(*plan, self.plan)).map(dependencies);
-        let is_first = earlier.all(|found| found.free.is_empty() && found.pure && !found.fixed);
+        let is_first = self.guards().map(dependencies).all(|found| found.free.is_empty() && found.pure && !found.fixed);
         (is_first && is_repeatable && key.free.is_empty() && probe.focus == FocusUse::No).then_some(is_key_left)
     }
 }
@@ -187,7 +190,11 @@ impl Evaluator {
         let held = self.dynamic.budget.held_bytes();
         let evaluated = self.for_each_focus(&all, env, |this, env| {
             if !is_too_large {
-                let value = this.eval(key, env)?;
+                // A guard may keep the key from being evaluated for an item on which that would fail or never end.
+                let passes = equality
+                    .guards()
+                    .try_fold(true, |all, guard| if all { this.truth(guard, env) } else { Ok(false) })?;
+                let value = if passes { this.eval(key, env)? } else { Sequence::Empty };
                 // The length is checked first, because a range takes no memory until it is atomized.
                 is_too_large = keys.len().saturating_add(value.len()) > keys_max;
                 keys.extend(if is_too_large { Vec::new() } else { value.atomize()? });

@@ -1,6 +1,5 @@
 //! Languages whose words can be stemmed, and their stop words.
 
-use super::greek;
 use phoenixmldb_xdm::error::{Result, fail, quoted};
 use rust_stemmers::{Algorithm, Stemmer};
 
@@ -61,10 +60,7 @@ impl Language {
 
     /// The stem of a lowercase word. A word that the stemmer cannot handle is its own stem.
     pub(super) fn stem(self, word: &str) -> String {
-        if self.0 == "el" && greek::breaks_stemmer(word) {
-            return word.to_owned();
-        }
-        // No other dictionary word is known to panic, but a document may contain any string.
+        // No dictionary word is known to panic, but a document may contain any string.
         std::panic::catch_unwind(|| self.stemmer().stem(word).into_owned()).unwrap_or_else(|_| word.to_owned())
     }
 

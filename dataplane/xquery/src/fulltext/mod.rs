@@ -15,7 +15,6 @@
 //! | [`inverted`] | searches many texts at once, by the positions of their words |
 //! | [`excerpts`] | the passages around hits |
 //! | `wildcard` | words with wildcards |
-//! | `greek` | words that the Greek stemmer cannot handle |
 //! | [`plain`] | the simple form of a search |
 //! | `box_options` | its options |
 //!
@@ -25,7 +24,6 @@
 
 pub(crate) mod box_options;
 pub mod excerpts;
-mod greek;
 pub mod inverted;
 pub mod language;
 pub mod markup;

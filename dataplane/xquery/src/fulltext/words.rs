@@ -324,10 +324,12 @@ mod tests {
     }
 
     #[test]
-    fn a_word_that_breaks_its_stemmer_is_kept_whole() {
+    fn greek_words_to_which_two_rules_apply_are_stemmed() {
         let greek = Form { stems_of: Language::find("el"), ..Form::default() };
-        assert_eq!(greek.of("αντίθετε"), "αντιθετε");
-        assert_eq!(greek.of("παγαίνετε"), "παγαινετε");
+        for (word, whole) in [("αντίθετε", "αντιθετε"), ("παγαίνετε", "παγαινετε")] {
+            let stem = greek.of(word);
+            assert!(whole.starts_with(&*stem) && (1..whole.len()).contains(&stem.len()), "{word}: {stem}");
+        }
     }
 
     #[test]
