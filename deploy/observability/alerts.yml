@@ -218,7 +218,7 @@ groups:
       # Shards keep versions for 20 minutes anyway. 6 hours is the limit of the packaged backup jobs.
       - alert: PhoenixmlDbSnapshotPinned
         expr: max by (cluster) (phoenixmldb_pinned_snapshot_age_seconds) > 1200
-        for: 6h
+        for: 360m
         labels:
           severity: warning
         annotations:

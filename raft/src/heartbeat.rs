@@ -265,6 +265,11 @@ impl Groups {
                 for member in group.contact().take_lost_logs() {
                     tokio::spawn(group.clone().readmit(member));
                 }
+                if group.contact().take_due_notice() {
+                    let raft = group.raft().clone();
+                    // An error means that the group has ended, and `supervisor.rs` notices that.
+                    tokio::spawn(async move { drop(raft.trigger().heartbeat().await) });
+                }
                 if group.has_transfer_failed(now) {
                     tokio::spawn(end_failed_transfer(group.clone()));
                 }

@@ -39,6 +39,8 @@ struct State {
     disks: BTreeMap<u64, DiskState>,
     /// The members that have reported a lost log since it was last checked.
     lost_logs: BTreeSet<u64>,
+    /// The members to which an empty append has failed, each with the time of that failure.
+    lost_notices: BTreeMap<u64, Duration>,
 }
 
 impl State {
@@ -56,7 +58,8 @@ fn ms(time: Duration) -> u64 {
 impl LastContact {
     pub(crate) fn new(time: Arc<RuntimeClock>) -> Self {
         let (follows, heard, answered) = (None, RenewedTime::new(time.now()), BTreeMap::new());
-        let state = State { follows, heard, answered, disks: BTreeMap::new(), lost_logs: BTreeSet::new() };
+        let (disks, lost_logs, lost_notices) = Default::default();
+        let state = State { follows, heard, answered, disks, lost_logs, lost_notices };
         Self { time, state: Mutex::new(state) }
     }
 
@@ -145,6 +148,19 @@ impl LastContact {
 
     pub(crate) fn take_lost_logs(&self) -> BTreeSet<u64> {
         std::mem::take(&mut self.state.lock().lost_logs)
+    }
+
+    /// Notes that a member may have missed the commit index.
+    pub(crate) fn notice_failed(&self, member: u64) {
+        self.state.lock().lost_notices.insert(member, self.time.now());
+    }
+
+    /// Whether such a member has answered since. It then counts as told.
+    pub(crate) fn take_due_notice(&self) -> bool {
+        let State { lost_notices, answered, .. } = &mut *self.state.lock();
+        let has_answered =
+            |member: &u64, failed: &mut Duration| answered.get(member).is_some_and(|sent| sent.get() > *failed);
+        lost_notices.extract_if(.., has_answered).count() > 0
     }
 
     /// Notes that a member has accepted entries or a snapshot.

@@ -273,15 +273,19 @@ impl Link {
         }
         let (sent, begun) = (contact.now(), Instant::now());
         let answer = if self.lane == Lane::Urgent {
-            self.heartbeat(body, option.hard_ttl()).await?
+            self.heartbeat(body, option.hard_ttl()).await
         } else {
             let small_ms = 2 * tuning.timing().election_timeout_max_ms;
             // The append queues behind those of other groups. Sending it again would only lengthen that queue.
             let queued = self.network.pace.enqueue(body.len() as u64);
             let ttl = Duration::from_millis(small_ms + queued.total_bytes / LINK_BYTES_PER_MS_MIN);
-            self.call(self.lane, Kind::Append, RPCTypes::AppendEntries, body, ttl).await?
+            self.call(self.lane, Kind::Append, RPCTypes::AppendEntries, body, ttl).await
         };
-        let answer = decode_reply(&answer)?;
+        // openraft sends entries again, but relies on its own periodic heartbeats to repeat a commit index, and we send none.
+        if request_is_empty && answer.is_err() {
+            contact.notice_failed(follower);
+        }
+        let answer = decode_reply(&answer?)?;
         if !matches!(answer, AppendReply::HigherVote(_)) {
             contact.answered(follower, sent, None);
             if planted::on(Bug::LeaseFromAnyAnswer) {

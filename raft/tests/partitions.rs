@@ -328,3 +328,21 @@ async fn a_returned_copy_votes_for_nobody_who_lacks_its_old_log() {
     assert_eq!(sim.nodes[goes].toy.0.lock().applied, ["confirmed by the one that goes", "later"]);
     sim.assert_no_faults();
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_has_missed_the_last_commit_index_learns_it_without_another_write() {
+    let sim = Sim::start(3, Shape::default()).await;
+    let at = sim.leader().await;
+    let (group, follower) = (sim.group(at), followers(at)[0]);
+    for cut_ms in [100, 800, 1_500, 3_000, 10_000] {
+        group.propose(Bytes::from(format!("before a cut of {cut_ms} ms"))).await.unwrap();
+        // The follower has the entry by then, but the notice of its commit is still held back.
+        pass(20).await;
+        sim.net.cut(sim.nodes[at].id, sim.nodes[follower].id);
+        pass(cut_ms).await;
+        sim.net.heal();
+        let applied = sim.group(follower).wait_applied(group.status().last_index, Duration::from_secs(5)).await;
+        assert!(applied.is_ok(), "after a cut of {cut_ms} ms");
+    }
+    sim.assert_no_faults();
+}

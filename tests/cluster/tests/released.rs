@@ -210,8 +210,8 @@ async fn outdated_indexes_and_columns_are_unused_and_say_so(client: &Client, at:
     assert!(paths.iter().all(|path| !path.contains("index") && !path.contains("columns")), "{paths:?}");
     let indexes = client.list_indexes("items").await.unwrap();
     let current = Vec::from_iter(indexes.iter().filter(|index| !index.outdated).map(|index| index.name.as_str()));
-    assert_eq!(current, ["note", "metadata(owner)"]);
-    assert_eq!(ok(&cli(at, &["index", "ls", "items"])).matches(" outdated ").count(), 7);
+    assert_eq!(current, ["metadata(owner)"]);
+    assert_eq!(ok(&cli(at, &["index", "ls", "items"])).matches(" outdated ").count(), 8);
     let plan = ok(&cli(at, &["query", "--explain", "sum(collection('items')/map[id > 7]/id)"]));
     assert!(plan.contains("index id, which is outdated") && plan.contains("the columns are outdated"), "{plan}");
 

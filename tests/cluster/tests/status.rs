@@ -3,6 +3,7 @@
 use phoenixmldb_client::Client;
 use phoenixmldb_cluster_tests::{SMALL_CLUSTER, cli, formed, healthy, http, ok, signal, turn, until};
 use phoenixmldb_local::LocalCluster;
+use std::collections::BTreeMap;
 use std::path::Path;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -12,8 +13,11 @@ async fn status_never_shows_an_absent_node_as_healthy() {
     let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
     let client = formed(&mut cluster).await;
     a_leader_without_quorum_shows_its_last_view_as_old(&cluster, &client).await;
+    // The nodes that were paused may have been logged as down already.
+    let log_bytes = |name: &str| std::fs::metadata(folder.path().join(format!("{name}.log"))).unwrap().len() as usize;
+    let logged = BTreeMap::from_iter(cluster.nodes.iter().map(|node| (node.name.clone(), log_bytes(&node.name))));
     let stopped = a_node_that_was_just_stopped_is_not_healthy(&mut cluster, &client).await;
-    dead_nodes_are_never_shown_as_healthy_without_quorum(folder.path(), &mut cluster, &client, &stopped).await;
+    dead_nodes_are_never_shown_as_healthy_without_quorum(folder.path(), &logged, &mut cluster, &client, &stopped).await;
 }
 
 /// Waits until a node knows that there is no control leader, and checks what it says then.
@@ -75,6 +79,7 @@ async fn a_node_that_was_just_stopped_is_not_healthy(cluster: &mut LocalCluster,
 /// The node `first` is already gone, and the control leader follows it.
 async fn dead_nodes_are_never_shown_as_healthy_without_quorum(
     folder: &Path,
+    earlier_log_bytes: &BTreeMap<String, usize>,
     cluster: &mut LocalCluster,
     client: &Client,
     first: &str,
@@ -85,8 +90,8 @@ async fn dead_nodes_are_never_shown_as_healthy_without_quorum(
     let last = last.name.clone();
     let until_logged = async |node: &str, text: String| {
         let log = folder.join(format!("{node}.log"));
-        until(&format!("{node} logs {text}"), || async { std::fs::read_to_string(&log).unwrap().contains(&text) })
-            .await;
+        let is_logged = || std::fs::read_to_string(&log).unwrap()[earlier_log_bytes[node]..].contains(&text);
+        until(&format!("{node} logs {text}"), || async { is_logged() }).await;
     };
     for node in [&second, &last] {
         until_logged(node, format!("{first} is down: no heartbeat for ")).await;

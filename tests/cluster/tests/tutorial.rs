@@ -78,6 +78,10 @@ fn masked(output: &str) -> Vec<String> {
             // The transaction IDs in a conflict.
             ["error:", "cannot", "commit", _] => vec![3],
             ["why:", _, "was", "modified", "by", "transaction", _, ..] => vec![6],
+            // Shards build a unique index in parallel, so any of the documents with one value may be entered first.
+            ["why:", "the", "index", "rejects", ..] => {
+                (0..words.len()).filter(|at| words[*at].contains(".xml")).collect()
+            }
             // Which node leads the control group.
             ["Leader:", "node1" | "node2" | "node3"] => vec![1],
             [_, "healthy", "(leader)" | "(follower)"] => vec![2],

@@ -49,7 +49,7 @@ pub(super) async fn the_shards_send_only_the_documents_that_a_query_needs(server
             txn.delete(container, &format!("{number}.xml"), false).await.unwrap();
         }
         let found = txn.execute(&query("ALL/o[customer = 'C7'] ! (@n || dbxml:metadata('by'))")).await;
-        assert_eq!(told(found.unwrap()), ("11anna 47anna".to_owned(), 3));
+        assert_eq!(told(found.unwrap()), ("11anna 47anna".to_owned(), 2));
         for (text, expected) in
             [("<r>{ALL[3]/o/@n}</r>", "<r n=\"45\"/>"), ("count(ALL), max(ALL//@n)", "7 49"), ("count(uri-ALL)", "7")]
         {
