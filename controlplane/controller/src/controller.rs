@@ -245,10 +245,16 @@ impl Controller {
         let name = node.name.clone();
         check_not_abandoned(&self.state.borrow(), node.raft_id)?;
         // Before the proposal, so that the member is never taken for down, which would let `rebuild-node` discard its disk.
-        if !self.state.borrow().nodes.contains_key(&name) {
-            self.heartbeats.lock().expect_newcomer(name.clone(), self.clock.monotonic());
+        let expect_newcomer = || self.heartbeats.lock().expect_newcomer(name.clone(), self.clock.monotonic());
+        let has_other_disk = self.state.borrow().nodes.get(&name).map(|known| known.node.raft_id != node.raft_id);
+        if has_other_disk.is_none() {
+            expect_newcomer();
         }
         self.propose(&Command::Register { node, version, now_ms: self.now_ms() }).await?;
+        // `rebuild-node` has given up the other disk in the meantime, whose silence must not count against this one.
+        if has_other_disk == Some(true) {
+            expect_newcomer();
+        }
         self.heartbeats.lock().accept_process(&name, boot_id);
         Ok(())
     }
