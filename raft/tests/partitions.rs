@@ -330,7 +330,7 @@ async fn a_returned_copy_votes_for_nobody_who_lacks_its_old_log() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_that_has_missed_the_last_commit_index_learns_it_without_another_write() {
+async fn a_follower_learns_a_missed_commit_index_without_another_write() {
     let sim = Sim::start(3, Shape::default()).await;
     let at = sim.leader().await;
     let (group, follower) = (sim.group(at), followers(at)[0]);
