@@ -326,10 +326,8 @@ mod tests {
     #[test]
     fn greek_words_to_which_two_rules_apply_are_stemmed() {
         let greek = Form { stems_of: Language::find("el"), ..Form::default() };
-        for (word, whole) in [("αντίθετε", "αντιθετε"), ("παγαίνετε", "παγαινετε")] {
-            let stem = greek.of(word);
-            assert!(whole.starts_with(&*stem) && (1..whole.len()).contains(&stem.len()), "{word}: {stem}");
-        }
+        assert_eq!(greek.of("αντίθετε"), "αντιθετ");
+        assert_eq!(greek.of("παγαίνετε"), "παγαινετ");
     }
 
     #[test]
