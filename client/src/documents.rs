@@ -46,7 +46,7 @@ impl PutOptions {
     }
 }
 
-/// A document for [`Client::put_documents`].
+/// A document for [`Client::put_many`] or [`Client::put_documents`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewDocument {
     /// The document's name in the container.
@@ -55,6 +55,14 @@ pub struct NewDocument {
     pub content: Bytes,
     /// Replaces all of the document's metadata. `None` leaves the metadata unchanged.
     pub metadata: Option<BTreeMap<String, String>>,
+}
+
+/// The calls that store a batch.
+#[derive(Clone, Copy)]
+pub(crate) enum BatchCall {
+    Put,
+    Create,
+    Restore,
 }
 
 /// A change to a document's metadata. Removals are applied before new values are set.
@@ -335,6 +343,8 @@ impl Client {
     /// [`BATCH_DOCUMENTS_MAX`](phoenixmldb_types::limits::BATCH_DOCUMENTS_MAX) documents and
     /// [`BATCH_BYTES_MAX`](phoenixmldb_types::limits::BATCH_BYTES_MAX) bytes of content.
     ///
+    /// The call succeeds even if every document is rejected. To load documents, use [`Client::put_many`], which fails.
+    ///
     /// Errors for individual documents: `MALFORMED_DOCUMENT`; `INVALID_ARGUMENT` for an invalid name; `TXN_CONFLICT`.
     ///
     /// Errors for the whole batch: `CONTAINER_NOT_FOUND`; `TOO_LARGE`; `INVALID_ARGUMENT` if the container has a shard
@@ -345,14 +355,26 @@ impl Client {
         container: &str,
         documents: Vec<NewDocument>,
     ) -> Result<Vec<Result<DocumentInfo, PublicError>>, ClientError> {
-        self.put_batch(container, documents, false).await
+        self.put_batch(container, documents, BatchCall::Put).await
+    }
+
+    /// Like [`Client::put_documents`], but replaces no document. If one exists, all that would commit with it fail with
+    /// `DOCUMENT_EXISTS` too: those of its shard or, with a shard key or a global index, all.
+    ///
+    /// Additional errors: `UNSUPPORTED` if the node runs release 0.6.0.
+    pub async fn create_documents(
+        &self,
+        container: &str,
+        documents: Vec<NewDocument>,
+    ) -> Result<Vec<Result<DocumentInfo, PublicError>>, ClientError> {
+        self.put_batch(container, documents, BatchCall::Create).await
     }
 
     pub(crate) async fn put_batch(
         &self,
         container: &str,
         documents: Vec<NewDocument>,
-        is_restore: bool,
+        call: BatchCall,
     ) -> Result<Vec<Result<DocumentInfo, PublicError>>, ClientError> {
         let ticket = self.inner.session.begin();
         let document = |document: NewDocument| v1::NewDocument {
@@ -369,10 +391,10 @@ impl Client {
             let request = self.request(PutDocumentsRequest { write_id, ..message.clone() });
             async move {
                 let mut client = documents_client(channel);
-                let answer = if is_restore {
-                    client.restore_documents(request).await
-                } else {
-                    client.put_documents(request).await
+                let answer = match call {
+                    BatchCall::Put => client.put_documents(request).await,
+                    BatchCall::Create => client.create_documents(request).await,
+                    BatchCall::Restore => client.restore_documents(request).await,
                 };
                 Ok(answer?.into_inner())
             }

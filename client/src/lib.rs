@@ -27,6 +27,7 @@
 //! | [`documents`], [`indexes`], [`query`], [`admin`], [`access`] | requests, by topic |
 //! | [`transaction`] | atomic changes to multiple documents |
 //! | [`applications`] | deployment of applications, endpoints and modules |
+//! | [`load`] | storing any number of documents |
 //! | [`bulk`] | updates of any number of documents, in resumable batches |
 //! | [`changes`], [`versions`] | the change feed of a container, and the history of a document |
 //! | [`rules`] | the schemas and default namespaces of a container |
@@ -80,6 +81,7 @@ mod incarnation;
 pub mod indexes;
 mod leader_cache;
 mod limits;
+pub mod load;
 mod multiplex;
 mod node_restore;
 pub mod options;

@@ -51,6 +51,7 @@ fn status_of(code: Code) -> StatusCode {
         | Code::QueryDynamic
         | Code::QueryLimit
         | Code::TooManyResults
+        | Code::DocumentsRejected
         | Code::WriteIdReused => StatusCode::UNPROCESSABLE_ENTITY,
         Code::Overloaded => StatusCode::TOO_MANY_REQUESTS,
         Code::Unsupported => StatusCode::NOT_IMPLEMENTED,

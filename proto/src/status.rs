@@ -161,6 +161,7 @@ const fn grpc(code: Code) -> Grpc {
         | Code::ShardKeyMissing
         | Code::ShardKeyAmbiguous
         | Code::WriteIdReused
+        | Code::DocumentsRejected
         | Code::SchemaViolation
         | Code::QueryStatic => Grpc::InvalidArgument,
         Code::ContainerNotFound

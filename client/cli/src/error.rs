@@ -227,6 +227,7 @@ mod tests {
             Code::WriteIdReused,
             Code::SchemaViolation,
             Code::UniqueViolation,
+            Code::DocumentsRejected,
         ];
         assert_eq!(failed, chosen);
     }

@@ -73,10 +73,15 @@ fn one_line(text: &str) -> String {
     line
 }
 
-/// An endpoint is shown by its name, because its query is generated or begins with a long prolog.
+/// An endpoint is shown by its name, because its query is generated or begins with a long prolog. The prolog of any other
+/// query follows its body as a comment, because it is much the same in every query of an application.
 #[must_use]
 pub fn label(shape: &ShapeStatistics) -> String {
-    if shape.endpoint.is_empty() { one_line(&shape.shape) } else { format!("endpoint {}", one_line(&shape.endpoint)) }
+    one_line(&match shape.shape.rsplit_once(';') {
+        _ if !shape.endpoint.is_empty() => format!("endpoint {}", shape.endpoint),
+        Some((prolog, body)) if !body.is_empty() => format!("{} (: {prolog}; :)", body.trim_start()),
+        _ => shape.shape.clone(),
+    })
 }
 
 #[must_use]
@@ -124,4 +129,17 @@ pub fn to_json(statistics: &ListQueryStatisticsResponse) -> Value {
         "contendedDocuments": statistics.contended_documents.iter().map(document).collect::<Value>(),
         "missingNodes": statistics.missing_nodes,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_label_begins_with_the_body_of_the_query() {
+        let label = |shape: &str| label(&ShapeStatistics { shape: shape.to_owned(), ..ShapeStatistics::default() });
+        let prolog = "declare variable $a external; declare variable $b external;";
+        assert_eq!(label(&format!("{prolog} $a + $b")), format!("$a + $b (: {prolog} :)"));
+        assert_eq!(label("? + ?"), "? + ?");
+    }
 }

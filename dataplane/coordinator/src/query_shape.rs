@@ -26,7 +26,20 @@ impl QueryShape {
 
     /// A shape with exactly this text.
     pub(crate) fn named(text: &str) -> Self {
-        Self { hash: xxh3_64(text.as_bytes()), text: text[..text.floor_char_boundary(SHAPE_BYTES_MAX)].into() }
+        Self { hash: xxh3_64(text.as_bytes()), text: shortened(text).into() }
+    }
+}
+
+/// Omits the end of the prolog before any of the body, which is what tells queries apart.
+fn shortened(text: &str) -> String {
+    const OMISSION: &str = " ...;";
+    let start = |text: &str, bytes: usize| text[..text.floor_char_boundary(bytes)].to_owned();
+    match text.rsplit_once(';') {
+        Some((prolog, body)) if text.len() > SHAPE_BYTES_MAX => {
+            let body = start(body, SHAPE_BYTES_MAX - OMISSION.len());
+            start(prolog, SHAPE_BYTES_MAX - OMISSION.len() - body.len()) + OMISSION + &body
+        }
+        _ => start(text, SHAPE_BYTES_MAX),
     }
 }
 
@@ -366,9 +379,16 @@ mod tests {
         assert_ne!(one.hash, other.hash);
     }
 
+    #[test]
+    fn a_long_prolog_does_not_displace_the_body() {
+        let shape = QueryShape::of(&format!("{}count($a)", "declare variable $a external; ".repeat(SHAPE_BYTES_MAX)));
+        assert!(shape.text.starts_with("declare variable") && shape.text.ends_with("...; count($a)"), "{shape:?}");
+        assert_eq!(shape.text.len(), SHAPE_BYTES_MAX);
+    }
+
     proptest! {
         #[test]
-        fn any_text_has_a_bounded_shape(query in r#"(<a|</|/>|``\[|\]``|<!--|Q\{|\(:|collection\(|[<>{}`'"=:,.?1 aä€]){0,40}"#) {
+        fn any_text_has_a_bounded_shape(query in r#"(<a|</|/>|``\[|\]``|<!--|Q\{|\(:|collection\(|[<>{}`'"=:;,.?1 aä€]){0,40}"#) {
             prop_assert!(QueryShape::of(&query).text.len() <= SHAPE_BYTES_MAX);
         }
     }

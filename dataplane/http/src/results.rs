@@ -94,7 +94,17 @@ struct Item<'a> {
     kind: &'a str,
     text: &'a str,
     #[serde(skip_serializing_if = "str::is_empty")]
+    types: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
     document: &'a str,
+}
+
+impl<'a> Item<'a> {
+    /// The kind of a map or array may be followed by the types of its values.
+    fn new(kind: &'a str, text: &'a str, document: &'a str) -> Self {
+        let (kind, types) = kind.split_once(' ').unwrap_or((kind, ""));
+        Self { kind, text, types, document }
+    }
 }
 
 fn escape_xml(text: &str, is_attribute: bool) -> String {
@@ -228,7 +238,7 @@ impl ResultWriter {
         self.write_fragment(text, is_first);
     }
 
-    fn write_xml(&mut self, Item { kind, text, document }: &Item<'_>) {
+    fn write_xml(&mut self, Item { kind, text, document, .. }: &Item<'_>) {
         self.push(&format!("<item kind=\"{}\"", escape_xml(kind, true)));
         if !document.is_empty() {
             self.push(&format!(" document=\"{}\"", escape_xml(document, true)));
@@ -277,7 +287,7 @@ impl ResultWriter {
         for run in &packed.runs {
             for _ in 0..run.items {
                 let (text, after) = rest.split_at_checked(usize::try_from(lengths.next()?).ok()?)?;
-                self.write_item(&Item { kind: &run.kind, text, document: &run.document });
+                self.write_item(&Item::new(&run.kind, text, &run.document));
                 rest = after;
             }
         }
@@ -305,7 +315,7 @@ impl ResultWriter {
         self.read = message.read.or(self.read.take());
         for item in message.items {
             self.follow(item.form);
-            self.write_item(&Item { kind: &item.kind, text: &item.text, document: &item.document });
+            self.write_item(&Item::new(&item.kind, &item.text, &item.document));
         }
         if let Some(packed) = message.packed {
             self.write_packed(packed).ok_or_else(broken)?;

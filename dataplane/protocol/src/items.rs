@@ -12,7 +12,7 @@ use phoenixmldb_xquery::{Query, Resolver};
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ResultItem {
     pub text: String,
-    /// `element`, `attribute`, …, or the type of an atomic value.
+    /// `element`, `attribute`, …, or the type of an atomic value. See also [`Style::value_types`].
     pub kind: String,
     /// Container and name of the document that contains the item; empty for an item that the query constructed.
     pub document: String,
@@ -113,6 +113,9 @@ pub struct Style {
     pub indent: bool,
     /// Whether the nodes of JSON documents are written as JSON.
     pub json_nodes: bool,
+    /// With the method `auto`: whether the kind of a map or array is followed by a space and the types of its values.
+    /// Shards of release 0.6.0 ignore it.
+    pub value_types: bool,
     /// The delimiter of CSV, or empty. Only the coordinator applies it, so it is not sent to shards.
     pub field_delimiter: String,
     /// Whether CSV guards against formulas. It is not sent to shards either.
@@ -129,7 +132,8 @@ impl Style {
     /// unknown method.
     pub fn parameters(&self, query: &Query, resolver: &dyn Resolver) -> Result<Parameters> {
         if self.is_auto() {
-            return Ok(Parameters { json_nodes: self.json_nodes, ..auto::parameters(self.indent) });
+            let (json_nodes, value_types) = (self.json_nodes, self.value_types);
+            return Ok(Parameters { json_nodes, value_types, ..auto::parameters(self.indent) });
         }
         let mut parameters = item_parameters(query.static_context(), resolver)?;
         if !self.method.is_empty() {
@@ -150,6 +154,10 @@ impl Style {
 pub fn serialize(item: &Item, parameters: &Parameters) -> Result<ResultItem> {
     if let Some(text) = auto::json_node(item, parameters)? {
         return Ok(ResultItem { text, kind: ItemKind::Json.name(), document: String::new() });
+    }
+    if let Some((text, types)) = auto::with_value_types(item, parameters)? {
+        let kind = format!("{} {types}", ItemKind::of(item, parameters).name());
+        return Ok(ResultItem { text, kind, document: String::new() });
     }
     let whole = Sequence::One(item.clone());
     let is_attribute = item.as_node().is_some_and(|node| node.kind() == NodeKind::Attribute);

@@ -184,6 +184,8 @@ codes! {
     SchemaViolation = "SCHEMA_VIOLATION", Retry::Never;
     /// Another document has the same value in a unique index.
     UniqueViolation = "UNIQUE_VIOLATION", Retry::Never;
+    /// A bulk load has rejected some documents and stored the others; the rejections are listed.
+    DocumentsRejected = "DOCUMENTS_REJECTED", Retry::Never;
 }
 
 /// How RocksDB begins its reports of corrupt data, which pass through openraft and the network as text. A test of the

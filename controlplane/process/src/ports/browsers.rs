@@ -19,7 +19,7 @@ const EXPOSED_HEADERS: &str = "Accept-Ranges, Content-Range, ETag, Last-Modified
                                Phoenixml-Result-Omitted, Phoenixml-Schema-Warnings, Phoenixml-Stale-Ms, Phoenixml-Transform-Warnings";
 
 const ALLOWED_HEADERS: &str = "Accept, Authorization, Content-Digest, Content-Encoding, Content-Type, Idempotency-Key, If-Match, \
-                               If-Modified-Since, If-Unmodified-Since, \
+                               If-Modified-Since, If-Unmodified-Since, Prefer, \
                                If-None-Match, Last-Event-ID, If-Range, Range, Phoenixml-Cluster, Phoenixml-Metadata, Phoenixml-Write-Id";
 
 fn text<'a>(request: &'a Request, name: &str) -> Option<&'a str> {

@@ -66,9 +66,12 @@ impl BatchWriter<'_> {
         let json = item.map(|item| auto::json_node(item, self.parameters)).transpose()?.flatten();
         let kind = item.map_or(ItemKind::Node(NodeKind::Element), |item| ItemKind::of(item, self.parameters));
         let kept = match (json, produced) {
-            (Some(mut json), _) => self.push(&mut json, ItemKind::Json, item),
-            (None, Produced::Written(text, _)) => self.push(text, kind, item),
-            (None, Produced::Item(whole)) => self.push(&mut serialize(whole, self.parameters)?.text, kind, item),
+            (Some(mut json), _) => self.push(&mut json, ItemKind::Json, None, item),
+            (None, Produced::Written(text, _)) => self.push(text, kind, None, item),
+            (None, Produced::Item(whole)) => {
+                let mut written = serialize(whole, self.parameters)?;
+                self.push(&mut written.text, kind, Some(written.kind), item)
+            }
         };
         self.items += 1;
         phoenixmldb_memory::check().map_err(out_of_memory)?;
@@ -80,13 +83,15 @@ impl BatchWriter<'_> {
         if self.items > self.items_max { Err(fail("PXLM0006", "the result limit has been reached")) } else { Ok(kept) }
     }
 
-    fn push(&mut self, text: &mut String, kind: ItemKind, item: Option<&Item>) -> u64 {
+    /// `name` is that of the kind, if it may also have the types of the item's values.
+    fn push(&mut self, text: &mut String, kind: ItemKind, name: Option<String>, item: Option<&Item>) -> u64 {
         let run = Some((kind, item.and_then(Item::as_node).map(|node| node.tree.serial())));
         let mut kept = (text.len() + size_of::<usize>()) as u64;
-        if std::mem::replace(&mut self.run, run) != run {
+        let has_other_types = name.as_ref().zip(self.batch.runs.last()).is_some_and(|(name, last)| *name != last.kind);
+        if std::mem::replace(&mut self.run, run) != run || has_other_types {
             let document = item.map(|item| self.resolver.source_of(item)).unwrap_or_default();
-            kept += size::places(2) + document.len() as u64;
-            self.batch.runs.push(ItemRun { items: 0, kind: kind.name(), document });
+            kept += size::places(2) + (document.len() + name.as_ref().map_or(0, String::len)) as u64;
+            self.batch.runs.push(ItemRun { items: 0, kind: name.unwrap_or_else(|| kind.name()), document });
         }
         self.batch.push_to_last_run(text);
         kept
@@ -334,6 +339,7 @@ impl QueryRun<'_> {
             method: method.to_owned(),
             indent: parameters.indent,
             json_nodes: parameters.json_nodes,
+            value_types: parameters.value_types,
             ..Style::default()
         };
         let request = FragmentRequest { sort_keys, style, ..reader.fragment_request(target, Output::Items, None) };

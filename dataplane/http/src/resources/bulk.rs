@@ -9,6 +9,7 @@ use crate::limits::{BULK_ERRORS_MAX, BULK_LINE_BYTES_MAX};
 use crate::media::{ContentType, NDJSON};
 use crate::views::non_empty;
 use crate::write_id;
+use axum::body::Body;
 use axum::response::Response;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::problem::{DETAIL_BYTES_MAX, Problem};
@@ -144,15 +145,15 @@ impl Loader<'_> {
         self.groups_sent += 1;
         let names: Vec<String> = documents.iter().map(|document| document.name.clone()).collect();
         let results = self.send(documents, write_id).await?;
-        for ((line, name), result) in lines.into_iter().zip(&names).zip(&results) {
-            self.record(line, name, result);
+        let mut failure = None;
+        for ((line, name), result) in lines.into_iter().zip(&names).zip(results) {
+            // A failure of a shard says nothing about the document, and the client should repeat the request.
+            match Code::from_name(&result.code).filter(|code| !code.concerns_one_document()) {
+                Some(code) => failure = failure.or_else(|| Some(Problem::new(code, result.message).help(result.help))),
+                None => self.record(line, name, &result),
+            }
         }
-        // A failure of a shard says nothing about the document, and the client should repeat the request.
-        let mut failures = results.into_iter().filter_map(|result| Some((Code::from_name(&result.code)?, result)));
-        match failures.find(|(code, _)| !code.concerns_one_document()) {
-            Some((code, result)) => Err(Problem::new(code, result.message).help(result.help)),
-            None => Ok(()),
-        }
+        failure.map_or(Ok(()), Err)
     }
 
     async fn add_line(&mut self, bytes: &[u8]) -> Result<(), Problem> {
@@ -211,6 +212,16 @@ impl Loader<'_> {
         self.add_line(&line).await?;
         self.flush().await
     }
+
+    /// Fails if any document was rejected.
+    fn verdict(&self) -> Result<(), Problem> {
+        let Some(first) = self.errors.first() else { return Ok(()) };
+        let (failed, all) = (self.failed, self.failed + self.stored);
+        let cause = first["detail"].as_str().unwrap_or_default();
+        let message = format!("rejected {failed} of {all} documents, the first in line {}: {cause}", first["line"]);
+        Err(Problem::new(Code::DocumentsRejected, message)
+            .help("correct the documents that errors lists, and send them again; the others are stored"))
+    }
 }
 
 /// The media types that make a POST a bulk load.
@@ -240,8 +251,17 @@ pub(super) async fn load(context: Context, mut body: RequestBody) -> Result<Resp
         errors: Vec::new(),
         warnings: Vec::new(),
     };
-    loader.load(&mut body).await.map_err(|problem| problem.with("stored", loader.stored))?;
+    let loaded = loader.load(&mut body).await;
     loader.errors.sort_by_key(|error| error["line"].as_u64());
-    let result = json!({ "stored": loader.stored, "failed": loader.failed, "errors": loader.errors });
-    Ok(json::ok(&with_list(result, "warnings", &loader.warnings)))
+    let problem = loaded.and_then(|()| loader.verdict()).err().map(|problem| problem.with("stored", loader.stored));
+    // A load that ends early has outcomes too.
+    let mut outcome = problem.as_ref().map_or_else(|| json!({}), Problem::to_json);
+    outcome["stored"] = loader.stored.into();
+    outcome["failed"] = loader.failed.into();
+    outcome["errors"] = loader.errors.into();
+    let outcome = with_list(outcome, "warnings", &loader.warnings);
+    Ok(match problem {
+        None => json::ok(&outcome),
+        Some(problem) => problem.into_response().map(|_| Body::from(format!("{outcome}\n"))),
+    })
 }

@@ -8,8 +8,8 @@ use crate::media::{ContentType, JSON, XQUERY};
 use crate::parameters::{self, wrong_value};
 use crate::results::{self, Format, Messages, ResultWriter};
 use crate::views::non_empty;
-use crate::{variables, write_id};
-use axum::http::{Method, StatusCode};
+use crate::{headers, variables, write_id};
+use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
 use phoenixmldb_proto::problem::Problem;
@@ -24,6 +24,9 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 const METHODS: [&str; 8] = ["auto", "xml", "json", "text", "adaptive", "html", "xhtml", "csv"];
+
+/// A preference (RFC 7240) and not a parameter, so that a client can send it to nodes that do not know it.
+const VALUE_TYPES: &str = "value-types";
 
 /// The default of `maxResults`, which the skipped items must not use up.
 const RESULTS_AFTER_OFFSET: u64 = 10_000;
@@ -116,6 +119,7 @@ impl Query {
                 .transpose()?,
             indent: members.indent.unwrap_or(url.flag("indent")?),
             json_nodes: members.json_nodes.unwrap_or(url.flag("jsonNodes")?),
+            value_types: false,
             hints: members.hints.unwrap_or(url.flag("hints")?),
             field_delimiter: field_delimiter.unwrap_or_default(),
             escape_formulas: members.escape_formulas.or(optional_flag("escapeFormulas")?),
@@ -203,11 +207,15 @@ fn with_update_route(problem: Problem) -> Problem {
 pub(crate) async fn query(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
     let mut query = Query::read(&context, &mut body).await?;
     let writer = query.negotiate(&context)?;
+    query.options.value_types =
+        headers::list(&context.headers, "Prefer").iter().any(|it| it.eq_ignore_ascii_case(VALUE_TYPES));
     let messages = match context.transaction()? {
         Some(transaction_id) => query.run_in(&context, transaction_id, None, true).await,
         None => query.run(&context).await,
     };
-    writer.respond(messages.map_err(with_update_route)?).await
+    let mut response = writer.respond(messages.map_err(with_update_route)?).await?;
+    response.headers_mut().insert(header::VARY, HeaderValue::from_static("Accept, Prefer"));
+    Ok(response)
 }
 
 pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Response, Problem> {

@@ -142,6 +142,7 @@ pub(super) fn query_from_wire(
             method: options.method,
             indent: options.indent,
             json_nodes: options.json_nodes,
+            value_types: options.value_types,
             field_delimiter: options.field_delimiter,
             escape_formulas: options.escape_formulas,
         },

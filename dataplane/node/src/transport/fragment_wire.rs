@@ -98,6 +98,7 @@ pub(super) fn request_to_wire(
         method: request.style.method.clone(),
         indent: request.style.indent,
         json_nodes: request.style.json_nodes,
+        value_types: request.style.value_types,
         current: Atomic::DateTime(request.current, AtomicType::DateTime).to_str().to_string(),
         sort_keys: u32::try_from(request.sort_keys).unwrap_or(u32::MAX),
         names_in_tuples: request.names_in_tuples,
@@ -131,6 +132,7 @@ pub(crate) fn request_from_wire(request: &wire::FragmentRequest) -> Result<Fragm
             method: request.method.clone(),
             indent: request.indent,
             json_nodes: request.json_nodes,
+            value_types: request.value_types,
             ..Style::default()
         },
         current,

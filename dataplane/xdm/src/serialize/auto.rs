@@ -8,7 +8,8 @@
 //! | map, array | JSON, in which attributes and text nodes are strings, and longer sequences are arrays |
 //! | any other function | its name and arity |
 
-use super::{Method, Parameters, sequence};
+use super::{Method, Parameters, json, sequence};
+use crate::QueryBudget;
 use crate::error::Result;
 use crate::function::Function;
 use crate::item::Item;
@@ -33,6 +34,16 @@ pub fn json_node(item: &Item, parameters: &Parameters) -> Result<Option<String>>
     let encoding = parameters.encoding.clone();
     let as_json = Parameters { method: Method::Json, indent: parameters.indent, encoding, ..Parameters::default() };
     sequence(&Sequence::One(item.clone()), &as_json).map(Some)
+}
+
+/// The JSON text of a map or array, and one letter for the type of each value in it, if [`Parameters::value_types`] asks
+/// for them. `None` for all other items. Errors: those of [`item`].
+pub fn with_value_types(item: &Item, wanted: &Parameters) -> Result<Option<(String, String)>> {
+    if !wanted.value_types || !matches!(item, Item::Function(Function::Map(_) | Function::Array(_))) {
+        return Ok(None);
+    }
+    let as_json = Parameters { method: Method::Json, value_types: true, ..parameters(wanted.indent) };
+    json::write_with_types(&Sequence::One(item.clone()), &as_json, &QueryBudget::default()).map(Some)
 }
 
 /// Serializes one item. Errors: those of the json method, for a map or array that contains a function, NaN or infinity.

@@ -1,7 +1,7 @@
 //! The json output method — Serialization 3.1 §9.
 
 use super::encoding::Repertoire;
-use super::{Growth, Method, Parameters, Part};
+use super::{Growth, Method, Parameters, Part, value_types};
 use crate::QueryBudget;
 use crate::atomic::Atomic;
 use crate::error::{Result, fail, quoted};
@@ -34,6 +34,8 @@ enum Todo {
 
 struct Writer<'a> {
     out: String,
+    /// Empty unless [`Parameters::value_types`] is set.
+    types: String,
     growth: Growth<'a>,
     parameters: &'a Parameters,
     repertoire: Repertoire,
@@ -42,16 +44,29 @@ struct Writer<'a> {
 }
 
 pub(super) fn write(sequence: &Sequence, parameters: &Parameters, budget: &QueryBudget) -> Result<String> {
+    write_with_types(sequence, parameters, budget).map(|(text, _)| text)
+}
+
+/// Also returns the [letters](value_types) of the values, in the order of the text.
+pub(super) fn write_with_types(
+    sequence: &Sequence,
+    parameters: &Parameters,
+    budget: &QueryBudget,
+) -> Result<(String, String)> {
     let todo = vec![Todo::Value(sequence.clone(), 0)];
-    let (out, growth) = (String::new(), Growth::new(budget));
-    let mut writer = Writer { out, growth, parameters, repertoire: parameters.repertoire(), budget, todo };
+    let (out, types, growth) = (String::new(), String::new(), Growth::new(budget));
+    let mut writer = Writer { out, types, growth, parameters, repertoire: parameters.repertoire(), budget, todo };
     while let Some(next) = writer.todo.pop() {
         writer.growth.note(&writer.out)?;
         match next {
             Todo::Value(value, depth) => match value.len() {
-                0 => writer.out.push_str("null"),
+                0 => {
+                    writer.note_type(value_types::NULL);
+                    writer.out.push_str("null");
+                }
                 1 => writer.item(&value.first().unwrap_or(Item::integer(0)), depth)?,
                 _ if parameters.is_auto => {
+                    writer.note_type(value_types::ARRAY);
                     writer.out.push('[');
                     writer.todo.push(Todo::End { bracket: ']', is_empty: false, depth });
                     writer.todo.push(Todo::Items { all: value, next: 0, depth: depth + 1 });
@@ -88,10 +103,16 @@ pub(super) fn write(sequence: &Sequence, parameters: &Parameters, budget: &Query
             }
         }
     }
-    Ok(writer.out)
+    Ok((writer.out, writer.types))
 }
 
 impl Writer<'_> {
+    fn note_type(&mut self, letter: char) {
+        if self.parameters.value_types {
+            self.types.push(letter);
+        }
+    }
+
     /// Begins a line with the indentation for `depth`, if indentation is requested.
     fn line(&mut self, depth: usize) {
         if self.parameters.indent {
@@ -104,8 +125,10 @@ impl Writer<'_> {
         if self.parameters.json_node_output_method.is_none()
             && let Some(json) = item.as_node().and_then(to_json)
         {
+            self.note_type(value_types::STORED);
             return self.stored(&json, depth);
         }
+        self.note_type(value_types::letter(item));
         match item {
             Item::Function(Function::Array(array)) => {
                 self.out.push('[');

@@ -20,6 +20,7 @@ mod html;
 mod json;
 mod markup;
 mod parameters;
+mod value_types;
 pub mod xml;
 
 pub use markup::UNESCAPED_TARGET;

@@ -69,6 +69,8 @@ pub struct Parameters {
     pub is_auto: bool,
     /// Like `is_auto`, for the host only: it tries [`super::auto::json_node`] for each item.
     pub json_nodes: bool,
+    /// Like `is_auto`, for the host only: it tries [`super::auto::with_value_types`] for each item.
+    pub value_types: bool,
 }
 
 impl Default for Parameters {
@@ -98,6 +100,7 @@ impl Default for Parameters {
             csv: Layout::default(),
             is_auto: false,
             json_nodes: false,
+            value_types: false,
         }
     }
 }

@@ -146,4 +146,18 @@ pub(super) async fn many_documents_are_put_and_read_in_one_call(servers: &Server
     assert!(too_large.code == Code::TooLarge && too_large.message.contains("the encoded batch"), "{too_large:?}");
     assert_eq!(count(client, "c").await, "501");
     Box::pin(check_batch_reads(client)).await;
+    Box::pin(check_bulk_loads(client)).await;
+}
+
+async fn check_bulk_loads(client: &Client) {
+    client.create_container("many", ContainerOptions::default(), false).await.unwrap();
+    let good = (0..1_100).map(|number| document(number.to_string(), "<a/>"));
+    let all = [document("bad", "<a>")].into_iter().chain(good).chain([document("1099", "<last/>")]);
+    let error = client.put_many("many", all).await.unwrap_err();
+    let rejected: Vec<_> = error.rejected.iter().map(|it| (it.name.as_str(), it.error.code)).collect();
+    assert_eq!((error.stored, rejected), (1_101, vec![("bad", Code::MalformedDocument)]), "{error}");
+    assert_eq!(&client.get_document("many", "1099", Consistency::Strong).await.unwrap().content[..], b"<last/>");
+    assert_eq!(client.put_many("many", [document("bad", "<a/>")]).await.unwrap(), 1);
+    let error = client.put_many("none", [document("a", "<a/>")]).await.unwrap_err();
+    assert_eq!(error.interruption.unwrap().code(), Some(Code::ContainerNotFound));
 }

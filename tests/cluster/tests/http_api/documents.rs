@@ -235,7 +235,7 @@ async fn a_bulk_load_reports_rejections_and_can_be_repeated(api: &Api) {
     let mut tags = Vec::new();
     for _ in 0..2 {
         let load = api.request(&format!("POST {documents}")).header("Idempotency-Key", "load");
-        let outcome = json(200, load.body(NDJSON, body.as_str()).send().await);
+        let outcome = problem(422, "DOCUMENTS_REJECTED", load.body(NDJSON, body.as_str()).send().await);
         assert_eq!((&outcome["stored"], &outcome["failed"]), (&json!(1_202), &json!(2)), "{outcome}");
         assert_eq!(
             (&outcome["errors"][0]["line"], &outcome["errors"][0]["code"]),

@@ -68,6 +68,7 @@ impl Command for Query {
             method: self.method(output).unwrap_or_default().to_owned(),
             indent: self.indent,
             json_nodes: self.json_nodes,
+            value_types: false,
             field_delimiter: self.delimiter.map(String::from).unwrap_or_default(),
             escape_formulas: (self.no_escape_formulas || is_table).then_some(false),
             collation: self.collation.clone().unwrap_or_default(),
