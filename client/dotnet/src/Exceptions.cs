@@ -104,6 +104,25 @@ public sealed class UniqueViolationException : PhoenixmlDbException
     internal UniqueViolationException(Problem problem) : base(problem) { }
 }
 
+/// <summary>A bulk load has run to its end, but has not stored every document.</summary>
+public sealed class DocumentsRejectedException : PhoenixmlDbException
+{
+    internal const string ErrorCode = "DOCUMENTS_REJECTED";
+
+    internal DocumentsRejectedException(BulkLoadResult result)
+        : base(new Problem(
+            ErrorCode,
+            $"rejected {result.Rejected.Count} of {result.Rejected.Count + result.Stored} documents; "
+                + $"the first is {result.Rejected[0].Name}: {result.Rejected[0].Message}",
+            "correct the documents in Result.Rejected, and load them again; the others are stored"))
+    {
+        Result = result;
+    }
+
+    /// <summary>The number of stored documents, and the rejected ones.</summary>
+    public BulkLoadResult Result { get; }
+}
+
 /// <summary>A query is invalid, failed at run time, exceeded a limit or was killed.</summary>
 public sealed class XQueryException : PhoenixmlDbException
 {

@@ -155,27 +155,35 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
 
     /// <summary>
     /// Stores documents in batches of up to 1,000 documents or 16 MiB, replacing existing ones. The load is not atomic:
-    /// rejected documents are returned, and after an exception some documents may have been stored.
+    /// after an exception, some documents may have been stored.
     /// </summary>
+    /// <exception cref="DocumentsRejectedException">After the last batch, if any document was not stored.</exception>
     public async Task<BulkLoadResult> PutDocumentsAsync(
         string container, IEnumerable<NewDocument> documents, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(documents);
-        Request request = Write(HttpMethod.Post, $"{PathOf(container)}/documents");
+        Request request = Write(HttpMethod.Post, $"{PathOf(container)}/documents") with { ListsRejections = true };
         long stored = 0;
         var rejected = new List<RejectedDocument>();
         var warnings = new List<SchemaViolation>();
         foreach (Body batch in Batches(documents))
         {
             BulkLoadResult result =
-                await SendJsonAsync(request with { Body = batch }, BulkLoadResult.From, cancellationToken)
+                await SendJsonAsync(request with { Body = batch }, Outcome, cancellationToken)
                     .ConfigureAwait(false);
             stored += result.Stored;
             rejected.AddRange(result.Rejected);
             warnings.AddRange(result.Warnings);
         }
 
-        return new BulkLoadResult(stored, rejected) { Warnings = warnings };
+        var total = new BulkLoadResult(stored, rejected) { Warnings = warnings };
+        return rejected.Count == 0 ? total : throw new DocumentsRejectedException(total);
+
+        // Rejections do not end the load. Servers up to version 0.6.0 list them in a response that has no error code.
+        static BulkLoadResult Outcome(JsonElement json) =>
+            json.NonEmptyText("code") is null or DocumentsRejectedException.ErrorCode
+                ? BulkLoadResult.From(json)
+                : throw PhoenixmlDbException.From(Problem.From(json));
     }
 
     /// <summary>Begins a transaction over any documents and shards.</summary>

@@ -148,11 +148,20 @@ internal static class ClientTests
     public static async Task ABulkLoadSpansBatchesAndAListSpansPages()
     {
         await Client.CreateContainerAsync("bulk");
-        BulkLoadResult result = await Client.PutDocumentsAsync(
-            "bulk", Enumerable.Range(0, 1003).Select(n => new NewDocument($"{n:D4}", n == 1001 ? "<a>" : "<a/>")));
-        Equal(1002, result.Stored);
-        Check(result.Rejected is [{ Name: "1001", Code: "MALFORMED_DOCUMENT" }]);
+        var error = await ThrowsAsync<DocumentsRejectedException>(() => Client.PutDocumentsAsync(
+            "bulk", Enumerable.Range(0, 1003).Select(n => new NewDocument($"{n:D4}", n == 1 ? "<a>" : "<a/>"))));
+        Equal(1002, error.Result.Stored);
+        Check(error.Result.Rejected is [{ Name: "0001", Code: "MALFORMED_DOCUMENT" }]);
         Equal(1002, await Client.ListDocumentsAsync("bulk").Select(info => info.Name).Distinct().CountAsync());
+    }
+
+    public static async Task ABulkLoadThrowsIfAnOlderServerListsRejectionsInASuccess()
+    {
+        var node = new ScriptedNode(
+            ScriptedNode.Ok("""{"stored":0,"errors":[{"name":"a","code":"MALFORMED_DOCUMENT","detail":"open"}]}"""));
+        using PhoenixmlClusterClient client = node.Connect();
+        var error = await ThrowsAsync<DocumentsRejectedException>(() => client.PutDocumentsAsync("c", [new("a", "<")]));
+        Contains("rejected 1 of 1 documents; the first is a: open", error.Message);
     }
 
     public static async Task ValuesSurviveARoundTripAsTypedVariables()

@@ -29,6 +29,17 @@ internal static class ContainerTests
         Equal(new ValueCount("2", 2), path.Values[0]);
         Equal(new HistogramBucket(2, 3, 2), path.Range!.Histogram[1]);
         await ThrowsAsync<ContainerNotFoundException>(() => Client.DescribeContainerAsync("absent"));
+
+        description = await Client.DescribeContainerAsync("described-paths", DescriptionView.Names, path: "/a/n");
+        Check(description is { View: DescriptionView.Names, Paths: [{ Path: "//n", Parents: [("a", 4)] }] });
+    }
+
+    public static async Task AFailedUniqueIndexSaysWhetherItIsEnforced()
+    {
+        const string Index = """{"name":"i","definition":"a unique","state":"failed" """;
+        var node = new ScriptedNode(ScriptedNode.Ok($$"""{"indexes":[{{Index}},"enforced":true},{{Index}} }]}"""));
+        using PhoenixmlClusterClient client = node.Connect();
+        Check(await client.ListIndexesAsync("c") is [{ IsEnforced: true }, { IsEnforced: false }]);
     }
 
     public static async Task HintsArriveOnlyOnRequest()

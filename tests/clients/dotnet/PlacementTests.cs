@@ -32,7 +32,9 @@ internal static class PlacementTests
         Equal(new("user/email", "user/email unique", "complete"), await Client.WaitForIndexAsync("unique", index));
         await Client.PutDocumentAsync("unique", "a", User);
         await ThrowsAsync<UniqueViolationException>(() => Client.PutDocumentAsync("unique", "b", User));
-        Equal("UNIQUE_VIOLATION", (await Client.PutDocumentsAsync("unique", [new("b", User)])).Rejected.Single().Code);
+        var load =
+            await ThrowsAsync<DocumentsRejectedException>(() => Client.PutDocumentsAsync("unique", [new("b", User)]));
+        Equal("UNIQUE_VIOLATION", load.Result.Rejected.Single().Code);
 
         await using DistributedTransaction transaction = await Client.BeginDistributedTransactionAsync();
         await transaction.PutDocumentAsync("unique", "b", User);

@@ -29,7 +29,9 @@ internal static class ValidationTests
         await Client.CreateContainerAsync("ints", new() { XmlSchema = "xsd/n.xsd", DefaultNamespaces = namespaces });
         var error = await ThrowsAsync<SchemaViolationException>(() => Client.PutDocumentAsync("ints", "a", "<n/>"));
         Check(error.Violations is [{ Path: "/n", Line: 1 }]);
-        Check(await Client.PutDocumentsAsync("ints", [new("a", "<n/>")]) is { Rejected: [{ Violations: [_] }] });
+        var load =
+            await ThrowsAsync<DocumentsRejectedException>(() => Client.PutDocumentsAsync("ints", [new("a", "<n/>")]));
+        Check(load.Result.Rejected is [{ Violations: [_] }]);
 
         ContainerInfo info = await Client.UpdateContainerAsync("ints", new() { ValidationMode = ValidationMode.Warn });
         Check(info.Rules is { ValidationMode: ValidationMode.Warn, DefaultNamespaces.Count: 1 });

@@ -1,5 +1,6 @@
 """The blocking API against a real cluster. The asyncio API shares all of this code except the transport."""
 
+import csv
 import gzip
 import io
 import math
@@ -185,9 +186,11 @@ def test_a_bulk_load_spans_batches_and_a_listing_spans_pages(shared_cluster: Clu
     entries += [("bad.xml", "<a>"), ("a?.xml", "<a/>"), (names[0], "<last/>", {"key": "value"})]
     with LossyProxy(shared_cluster.nodes[0].address) as proxy, Client(proxy.url) as lossy:
         loss = proxy.lose_response("^POST")
-        rejected = lossy.container(container.name).put_many(iter(entries))
+        with pytest.raises(phoenixmldb.DocumentsRejected, match=r"2 of 1103 .* the first is bad\.xml") as raised:
+            lossy.container(container.name).put_many(iter(entries))
     assert loss.has_happened
-    assert [(document.name, type(document.error)) for document in rejected] == [
+    assert raised.value.stored == 1101
+    assert [(document.name, type(document.error)) for document in raised.value.rejected] == [
         ("bad.xml", phoenixmldb.InvalidDocument),
         ("a?.xml", phoenixmldb.InvalidArgument),
     ]
@@ -242,13 +245,22 @@ def test_values_without_a_python_type_are_returned_as_text(db: Client) -> None:
     assert list(result) == [*lexical.values(), "<", "<a/><b/>"]
 
 
-def test_elements_become_rows(db: Client) -> None:
-    query = (
-        "<r id='1' xmlns='urn:x'><a>x<!--c-->y</a><b>1</b><b>2</b><deep><er/></deep></r>, <r id='2'><a>z</a><b/></r>"
-    )
-    with pytest.warns(UserWarning, match="omitted children with markup: deep;"):
-        frame = db.query(query).to_pandas()
-    assert frame.fillna("none").to_dict("list") == {"id": ["1", "2"], "a": ["xy", "z"], "b": [["1", "2"], "none"]}
+@pytest.mark.parametrize(
+    "query",
+    [
+        "<r id='1'><a>x<!--c-->y</a><b u='m'>1</b><b u='km'>2</b><b_2>3</b_2><id>4</id></r>, <r id='2'><a/></r>",
+        "<book><title lang='en'>On <i>Emma</i></title><price currency='CHF'>5</price></book>",
+        "<p class='c'>a <b>bold</b> word</p>, <n>1</n>, <e/>, <e a='1'/>, document { <d><f>1</f></d> }",
+        "<r xmlns='urn:x' xmlns:y='urn:y' y:k='1'><y:a xml:lang='de'>x</y:a></r>",
+        "map { 'leaf': <a b='&gt;'>x &amp; y</a>, 'tree': <a><b>1</b></a>, 'text': '<a>z</a>' }",
+    ],
+)
+def test_elements_have_the_cells_of_csv_output(db: Client, query: str) -> None:
+    expected = list(csv.DictReader(io.StringIO(db.query_csv(query, escape_formulas=False))))
+    assert db.query(query).to_pandas().astype(object).fillna("").to_dict("records") == expected
+
+
+def test_atomic_values_become_one_column(db: Client) -> None:
     assert db.query("1 to 2").to_pandas().to_dict("list") == {"value": [1, 2]}
 
 
@@ -275,7 +287,9 @@ def test_binary_documents_can_be_loaded_in_bulk(container: Container) -> None:
     jpeg = b"\xff\xd8\xff\xe0"
     with pytest.raises(phoenixmldb.InvalidDocument, match="media_type='image/jpeg'"):
         container.put("a.jpg", jpeg)
-    (rejected,) = container.put_many({"a.jpg": jpeg})
+    with pytest.raises(phoenixmldb.DocumentsRejected) as raised:
+        container.put_many({"a.jpg": jpeg})
+    (rejected,) = raised.value.rejected
     assert "(name, content, None, 'image/jpeg')" in rejected.error.help
 
     large = jpeg * (1 << 19)

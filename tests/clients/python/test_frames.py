@@ -7,11 +7,11 @@ def result(kind: str, *texts: str) -> Result:
     return Result([Item(kind, text, None) for text in texts], Summary(len(texts), False, 0, 1, 1, [], 0, None, None))
 
 
-def test_children_with_markup_can_be_kept() -> None:
+def test_children_with_markup_are_kept() -> None:
     name = "<name><first>Ada</first> <!--c--><last>King</last></name>"
-    people = result("element", f"<person>{name}, <born>1815</born></person>")
+    people = result("element", f"<person>{name}<born>1815</born></person>")
     assert people.to_pandas(markup="text").to_dict("list") == {"name": ["Ada King"], "born": ["1815"]}
-    assert people.to_pandas(markup="xml").to_dict("list") == {"name": [name], "born": ["1815"]}
+    assert people.to_pandas().to_dict("list") == {"name": [name], "born": ["1815"]}
     assert people.to_pandas(markup="omit").to_dict("list") == {"born": ["1815"]}
 
 

@@ -12,6 +12,7 @@ from phoenixmldb import (
     AlreadyExists,
     Client,
     ContainerNotFound,
+    DocumentsRejected,
     InvalidArgument,
     SchemaViolation,
     UniqueViolation,
@@ -66,8 +67,9 @@ def test_a_unique_index_rejects_a_duplicate_from_every_kind_of_write(db: Client,
         db.run_transaction(lambda transaction: transaction.put(users.name, "b", user("a")))
     # A stream is stored with a request of its own.
     stream = io.BytesIO((user("a") + " " * 2**23).encode())
-    rejected = users.put_many([("b", user("a")), ("c", user("c")), ("d", stream)])
-    assert {it.name: type(it.error) for it in rejected} == {"b": UniqueViolation, "d": UniqueViolation}
+    with pytest.raises(DocumentsRejected, match="2 of 3") as raised:
+        users.put_many([("b", user("a")), ("c", user("c")), ("d", stream)])
+    assert {it.name: type(it.error) for it in raised.value.rejected} == {"b": UniqueViolation, "d": UniqueViolation}
     with pytest.raises(UniqueViolation):
         db.update(f"replace value of node doc('{users.name}/c')//email with 'a'")
     assert {it.name: users.get(it.name).text for it in users.list()} == {"a": user("a"), "c": user("c")}

@@ -53,3 +53,12 @@ def test_many_keys_become_a_wildcard_with_estimates(db: Client) -> None:
     assert wildcard.range.histogram == (HistogramBucket(0, 1, 500), HistogramBucket(1, 2, 500))
     with pytest.raises(ContainerNotFound):
         db.container("never-described").structure()
+
+
+def test_a_description_can_be_by_name_and_below_a_path(db: Client) -> None:
+    container = db.create_container("described-names")
+    container.put("a.xml", "<a><t/><s><s><t/></s><t/></s></a>")
+    by_name = container.structure(view="names")
+    assert (by_name.view, by_name.path_count, list(by_name.paths)) == ("names", 6, ["//a", "//t", "//s"])
+    assert (by_name.paths["//t"].parents, by_name.paths["//s"].children) == ({"s": 2, "a": 1}, {"s": 1, "t": 2})
+    assert list(container.structure(path="/a/s/s").paths) == ["/a/s/s", "/a/s/s/t"]

@@ -3,7 +3,7 @@
 import pytest
 
 from harness import Cluster
-from phoenixmldb import Client, SchemaViolation, SchemaWarning
+from phoenixmldb import Client, DocumentsRejected, SchemaViolation, SchemaWarning
 
 SCHEMA = "<schema xmlns='http://www.w3.org/2001/XMLSchema'><element name='n' type='int'/></schema>"
 
@@ -16,7 +16,9 @@ def test_violations_and_warnings_reach_the_writer(shared_cluster: Cluster, conta
         with pytest.raises(SchemaViolation) as raised:
             numbers.put("b.xml", "<n>x</n>")
         assert [(it.path, it.line) for it in raised.value.violations] == [("/n", 1)]
-        (rejected,) = numbers.put_many({"b.xml": "<n>x</n>"})
+        with pytest.raises(DocumentsRejected) as load:
+            numbers.put_many({"b.xml": "<n>x</n>"})
+        (rejected,) = load.value.rejected
         assert isinstance(rejected.error, SchemaViolation)
         assert rejected.error.violations == raised.value.violations
 

@@ -44,6 +44,9 @@ internal sealed record Request(HttpMethod Method, string Target)
     /// <summary>A URL parameter with the value true, which is left out if a node rejects it.</summary>
     public string? OptionalFlag { get; init; }
 
+    /// <summary>A problem document may be long, and one with status 422 is read like a success.</summary>
+    public bool ListsRejections { get; init; }
+
     public bool MayFallBack => MarksStale && !IsInTransaction && Consistency == ReadConsistency.Default;
 
     /// <summary>The target with the parameters that can change between attempts.</summary>

@@ -114,7 +114,8 @@ internal sealed partial class Transport
             using HttpRequestMessage message =
                 Message(node, TopologyRequest.WithHeader(ClusterHeader, Pool.Incarnation), content);
             Topology topology =
-                await ExchangeAsync(node, message, ReadTopologyAsync, limit.Token).ConfigureAwait(false);
+                await ExchangeAsync(node, message, ReadTopologyAsync, listsRejections: false, limit.Token)
+                    .ConfigureAwait(false);
             if (topology is { Incarnation: not null, DataNodes.Count: > 0 }
                 && Pool.Identified(node, topology.Incarnation))
             {

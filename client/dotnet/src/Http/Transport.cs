@@ -175,7 +175,7 @@ internal sealed partial class Transport : IDisposable
         using var abandon = CancellationTokenSource.CreateLinkedTokenSource(deadline);
         using var content = new AttemptContent(request.Body);
         using HttpRequestMessage message = Message(node, request, content);
-        Task<T> exchange = ExchangeAsync(node, message, read, abandon.Token);
+        Task<T> exchange = ExchangeAsync(node, message, read, request.ListsRejections, abandon.Token);
         bool isSilent = await FallsSilentAsync(node, exchange, healthTimeout, deadline).ConfigureAwait(false);
         if (isSilent)
         {
@@ -231,7 +231,11 @@ internal sealed partial class Transport : IDisposable
     }
 
     private async Task<T> ExchangeAsync<T>(
-        Node node, HttpRequestMessage message, ResponseReader<T> read, CancellationToken cancellationToken)
+        Node node,
+        HttpRequestMessage message,
+        ResponseReader<T> read,
+        bool listsRejections,
+        CancellationToken cancellationToken)
     {
         HttpResponseMessage answer = await _http.SendAsync(message, cancellationToken).ConfigureAwait(false);
         using var response = new Response(answer, node);
@@ -242,20 +246,25 @@ internal sealed partial class Transport : IDisposable
             _isProxied = true;
         }
 
-        if (answer.IsSuccessStatusCode)
+        int status = (int)answer.StatusCode;
+        bool isProblem = answer.Content.Headers.ContentType?.MediaType == "application/problem+json";
+        if (answer.IsSuccessStatusCode || (listsRejections && isProblem && status == 422))
         {
             return await read(response, cancellationToken).ConfigureAwait(false);
         }
 
-        if (answer.Content.Headers.ContentType?.MediaType != "application/problem+json")
+        if (!isProblem)
         {
-            int status = (int)answer.StatusCode;
             throw status is 413 or 414 or 431
                 ? PhoenixmlDbException.From(Problem.TooLargeFor(node.Address, status))
                 : new HttpRequestException($"HTTP status {status} without a problem document", null, answer.StatusCode);
         }
 
-        await answer.Content.LoadIntoBufferAsync(Limits.ProblemBytesMax, cancellationToken).ConfigureAwait(false);
+        if (!listsRejections)
+        {
+            await answer.Content.LoadIntoBufferAsync(Limits.ProblemBytesMax, cancellationToken).ConfigureAwait(false);
+        }
+
         Problem problem = await response.ReadJsonAsync(Problem.From, cancellationToken).ConfigureAwait(false);
         // A node of the client's cluster can pass on the same code from a peer.
         bool isForeign = problem.Code == "WRONG_CLUSTER"

@@ -134,6 +134,16 @@ public sealed record IndexInfo(string Name, string Definition, string State)
     /// <summary>In the state <c>failed</c>, the existing documents that the index rejects.</summary>
     public string? Failure { get; init; }
 
+    /// <summary>
+    /// In the states <c>failed</c> and <c>cancelled</c>, whether this was the rebuild of a unique index, which still
+    /// rejects new duplicates.
+    /// </summary>
+    public bool IsEnforced { get; init; }
+
     internal static IndexInfo From(JsonElement json) =>
-        new(json.Text("name"), json.Text("definition"), json.Text("state")) { Failure = json.NonEmptyText("failure") };
+        new(json.Text("name"), json.Text("definition"), json.Text("state"))
+        {
+            Failure = json.NonEmptyText("failure"),
+            IsEnforced = json.Optional("enforced")?.GetBoolean() ?? false,
+        };
 }

@@ -165,7 +165,7 @@ public sealed record RejectedDocument(string Name, string Code, string Message)
 
 /// <summary>The outcome of a bulk load.</summary>
 /// <param name="Stored">The number of stored documents.</param>
-/// <param name="Rejected">The documents that were not stored.</param>
+/// <param name="Rejected">Empty except in a <see cref="DocumentsRejectedException"/>.</param>
 public sealed record BulkLoadResult(long Stored, IReadOnlyList<RejectedDocument> Rejected)
 {
     /// <summary>The first 20 schema warnings of each batch.</summary>

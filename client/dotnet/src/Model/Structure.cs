@@ -2,6 +2,19 @@ using System.Text.Json;
 
 namespace PhoenixmlDb.Cluster;
 
+/// <summary>What the entries of a <see cref="ContainerDescription"/> stand for.</summary>
+public enum DescriptionView
+{
+    /// <summary>One entry for each path.</summary>
+    Paths,
+
+    /// <summary>One entry for each element name, as <c>//name</c>, and for each of its attributes.</summary>
+    Names,
+
+    /// <summary>Names if a recursive vocabulary has many more paths than names, and otherwise paths.</summary>
+    Auto,
+}
+
 /// <summary>The paths of a container's XML and JSON documents in one snapshot.</summary>
 /// <param name="Documents">The number of documents that are described.</param>
 /// <param name="Timestamp">The timestamp of the snapshot.</param>
@@ -13,11 +26,21 @@ public sealed record ContainerDescription(
     IReadOnlyDictionary<string, string> Namespaces,
     IReadOnlyList<PathDescription> Paths)
 {
+    /// <summary>The view that the server has chosen, which is never <see cref="DescriptionView.Auto"/>.</summary>
+    public DescriptionView View { get; init; }
+
+    /// <summary>The number of entries in the view <see cref="DescriptionView.Paths"/>.</summary>
+    public long PathCount { get; init; }
+
     internal static ContainerDescription From(JsonElement json) => new(
         json.GetProperty("documents").GetInt64(),
         json.Timestamp("readTimestamp"),
         json.GetProperty("namespaces").Strings(),
-        json.List("paths", PathDescription.From));
+        json.List("paths", PathDescription.From))
+    {
+        View = json.NonEmptyText("view") == "names" ? DescriptionView.Names : DescriptionView.Paths,
+        PathCount = json.Optional("pathCount")?.GetInt64() ?? json.GetProperty("paths").GetArrayLength(),
+    };
 }
 
 /// <summary>The nodes on one path. The step <c>*</c> stands for siblings with too many different names.</summary>
@@ -59,6 +82,12 @@ public sealed record PathDescription(
     bool IsTruncated,
     IReadOnlyList<string> Estimated)
 {
+    /// <summary>In the view by name, the number of these nodes below each name. <c>/</c> is the document.</summary>
+    public IReadOnlyList<ValueCount> Parents { get; init; } = [];
+
+    /// <summary>In the view by name, the number of child elements of each name.</summary>
+    public IReadOnlyList<ValueCount> Children { get; init; } = [];
+
     internal static PathDescription From(JsonElement json) => new(
         json.Text("path"),
         json.Text("name"),
@@ -77,7 +106,11 @@ public sealed record PathDescription(
         json.GetProperty("distinctNames").GetInt64(),
         json.List("names", ValueCount.From),
         json.GetProperty("truncated").GetBoolean(),
-        json.Texts("estimated"));
+        json.Texts("estimated"))
+    {
+        Parents = json.Optional("parents") is null ? [] : json.List("parents", ValueCount.From),
+        Children = json.Optional("children") is null ? [] : json.List("children", ValueCount.From),
+    };
 }
 
 /// <summary>A frequent value or name, and how often it occurs.</summary>

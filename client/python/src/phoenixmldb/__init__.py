@@ -10,13 +10,14 @@ from ._options import ClientOptions
 from ._queries import AsyncResultStream, QueryOptions, UpdateOptions
 from ._result import Result
 from ._rules import ContainerRules
-from ._structure import ContainerDescription, HistogramBucket, PathDescription, ValueRange
+from ._structure import ContainerDescription, DescriptionView, HistogramBucket, PathDescription, ValueRange
 from ._transaction import AsyncTransaction, TransactionOptions
 from .errors import (
     AlreadyExists,
     ContainerNotFound,
     DeadlineExceeded,
     DocumentNotFound,
+    DocumentsRejected,
     InvalidArgument,
     InvalidDocument,
     NotFound,
@@ -24,6 +25,7 @@ from .errors import (
     PermissionDenied,
     PhoenixmlError,
     QueryError,
+    RejectedDocument,
     SchemaViolation,
     SchemaWarning,
     TimestampTooOld,
@@ -56,7 +58,6 @@ from .models import (
     Module,
     ModuleChange,
     PatchResult,
-    RejectedDocument,
     Summary,
     ValidationReport,
 )
@@ -85,11 +86,13 @@ __all__ = [
     "DeletedContainer",
     "Deployment",
     "DeploymentChange",
+    "DescriptionView",
     "Document",
     "DocumentInfo",
     "DocumentNotFound",
     "DocumentReader",
     "DocumentVersion",
+    "DocumentsRejected",
     "Endpoint",
     "EndpointParameter",
     "Hint",

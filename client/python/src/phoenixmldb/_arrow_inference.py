@@ -1,20 +1,68 @@
-"""Infers the Arrow type of a column from its JSON values."""
+"""Infers the Arrow type of a column from the XQuery types of its values, or from their JSON if they have none."""
 
-from decimal import Decimal
+import contextlib
+import re
+from collections.abc import Iterable, Iterator
+from decimal import Decimal, InvalidOperation
 from typing import Any
 
 import pyarrow  # type: ignore[import-untyped]
 
 from . import _limits as limits
-from ._arrow_types import Number
+from ._arrow_types import Hex, Number
+from ._value_types import STORED, UNTYPED
 
 _KINDS = {Number: "a number", str: "a string", bool: "a Boolean", list: "a list", dict: "a map"}
+
+# By the letter of the type. A column with several of these, or with other strings, holds strings.
+_STRING_TYPES = {
+    "D": pyarrow.date32(),
+    "T": pyarrow.time64("us"),
+    "L": pyarrow.timestamp("us"),
+    "Z": pyarrow.timestamp("us", "UTC"),
+    "P": pyarrow.duration("us"),
+    "B": pyarrow.binary(),
+    "H": pyarrow.binary(),
+}
+_NANOSECOND_TYPES = {
+    pyarrow.time64("us"): pyarrow.time64("ns"),
+    pyarrow.timestamp("us"): pyarrow.timestamp("ns"),
+    pyarrow.timestamp("us", "UTC"): pyarrow.timestamp("ns", "UTC"),
+    pyarrow.duration("us"): pyarrow.duration("ns"),
+}
+_NANOSECONDS = re.compile(r"\.[0-9]{6}0*[1-9]")
 
 _INT64 = range(-(1 << 63), 1 << 63)
 _INT64_DIGITS = 18
 _DOUBLE_DIGITS = 15
 _DECIMAL128_DIGITS = 38
 _DECIMAL256_DIGITS = 76
+
+
+def fitted(arrow_type: pyarrow.DataType, values: Iterable[Any], is_stream: bool) -> pyarrow.DataType:
+    """Gives a type that was declared by its XML Schema name the scale or unit that the values need."""
+    texts = (value for value in values if isinstance(value, str))
+    if arrow_type in _NANOSECOND_TYPES:
+        return _NANOSECOND_TYPES[arrow_type] if any(map(_NANOSECONDS.search, texts)) else arrow_type
+    if not pyarrow.types.is_decimal(arrow_type):
+        return arrow_type
+    whole_digits = scale = 0
+    for text in texts:
+        # The conversion reports a value that is not a number.
+        with contextlib.suppress(InvalidOperation):
+            number = Decimal(text)
+            if isinstance(exponent := number.as_tuple().exponent, int):
+                whole_digits, scale = max(whole_digits, number.adjusted() + 1), max(scale, -exponent)
+    return _decimal_type(whole_digits, min(scale, _DECIMAL256_DIGITS), is_stream)
+
+
+def _decimal_type(whole_digits: int, scale: int, is_stream: bool) -> pyarrow.DataType:
+    """The precision does not depend on the values unless they exceed 38 digits, which DuckDB and Polars cannot read."""
+    if whole_digits + scale > _DECIMAL128_DIGITS:
+        return pyarrow.decimal256(_DECIMAL256_DIGITS, scale)
+    if is_stream:
+        scale = max(scale, min(limits.ARROW_DECIMAL_PLACES, _DECIMAL128_DIGITS - whole_digits))
+    return pyarrow.decimal128(_DECIMAL128_DIGITS, scale)
 
 
 class Shapes:
@@ -49,74 +97,107 @@ class Shape:
         self._kind: type | None = None
         self._first_row = 0
         self._children: dict[str, Shape] = {}
+        self._letters: set[str] = set()
+        self._fixed_type: pyarrow.DataType | None = None
+        self._has_nanoseconds = False
         self._whole_digits = 0
         self._scale = 0
         self._exceeds_int64 = False
-        self._exponent_row = 0
+        self._double_row = 0
         self._long_number_row = 0
-        """A row with a number that has no exponent, and that a double would round."""
+        """A row with an exact number that a double would round."""
 
-    def observe(self, value: Any, row: int) -> None:
-        """Raises ValueError if no Arrow type holds this value together with the earlier ones."""
+    def observe(self, value: Any, letters: Iterator[str], row: int) -> None:
+        """Consumes the letters of the value. Raises ValueError if no Arrow type holds it and the earlier ones."""
+        letter = next(letters)
         if value is None:
             return
-        if self._kind is None:
-            self._kind, self._first_row = type(value), row
-        elif self._kind is not type(value):
-            raise self._mixed(type(value), row)
-        if isinstance(value, Number):
-            self._observe_number(value, row)
-        elif isinstance(value, list):
-            items = self._child("", "[]")
+        kind = type(value)
+        if kind is not self._kind or letter not in self._letters:
+            self._add_type(str if kind is Hex else kind, letter, row)
+        if kind is str:
+            if letter in "TLZP" and "." in value and _NANOSECONDS.search(value):
+                self._has_nanoseconds = True
+        elif kind is Number:
+            self._observe_number(value, letter, row)
+        elif kind is list:
+            items, inner = self._child("", "[]"), UNTYPED if letter == STORED else letters
             for item in value:
-                items.observe(item, row)
-        elif isinstance(value, dict):
+                items.observe(item, inner, row)
+        elif kind is dict:
+            inner = UNTYPED if letter == STORED else letters
             for key, member in value.items():
-                self._child(key, f".{key}").observe(member, row)
+                self._child(key, f".{key}").observe(member, inner, row)
 
-    def arrow_type(self) -> pyarrow.DataType:
+    def arrow_type(self, is_stream: bool) -> pyarrow.DataType:
+        """The type for the values so far. The first call fixes it for the rest of a stream."""
         if self._kind is Number:
-            return self._number_type()
-        if self._kind is list:
-            return pyarrow.list_(self._children[""].arrow_type())
-        if self._kind is dict:
-            return pyarrow.struct({key: child.arrow_type() for key, child in self._children.items()})
+            arrow_type = self._number_type(is_stream)
+        elif self._kind is list:
+            arrow_type = pyarrow.list_(self._children[""].arrow_type(is_stream))
+        elif self._kind is dict:
+            fields = {key: child.arrow_type(is_stream) for key, child in self._children.items()}
+            # Parquet has no struct without fields.
+            arrow_type = pyarrow.struct(fields) if fields else pyarrow.map_(pyarrow.string(), pyarrow.null())
+        elif self._kind is str:
+            types = {_STRING_TYPES.get(letter, pyarrow.string()) for letter in self._letters}
+            arrow_type = types.pop() if len(types) == 1 else pyarrow.string()
+            if self._has_nanoseconds:
+                arrow_type = _NANOSECOND_TYPES.get(arrow_type, arrow_type)
+        else:
+            arrow_type = pyarrow.null() if self._kind is None else pyarrow.bool_()
+        if self._fixed_type is None:
+            self._fixed_type = arrow_type
+        return arrow_type
+
+    def _add_type(self, kind: type, letter: str, row: int) -> None:
         if self._kind is None:
-            return pyarrow.null()
-        return pyarrow.string() if self._kind is str else pyarrow.bool_()
+            self._kind, self._first_row = kind, row
+        elif self._kind is not kind:
+            raise self._mixed(kind, row)
+        self._letters.add(letter)
+        # These two would accept a value of another type, and change it.
+        if self._fixed_type in (pyarrow.float32(), pyarrow.binary()) and letter not in "fBH":
+            raise ValueError(
+                f"column {self._path!r} has another type in row {row} than {self._fixed_type}, "
+                "which the first batch has fixed; cast it to one type in the query, or declare it in types"
+            )
 
     def _child(self, key: str, step: str) -> "Shape":
         if key not in self._children:
             self._children[key] = self._shapes.add(self._column, self._path + step, self._depth + 1)
         return self._children[key]
 
-    def _observe_number(self, text: str, row: int) -> None:
-        if "e" in text or "E" in text:
-            self._exponent_row = self._exponent_row or row
-        else:
-            whole, _, fraction = text.lstrip("-").partition(".")
-            self._whole_digits = max(self._whole_digits, len(whole.lstrip("0")))
-            self._scale = max(self._scale, len(fraction))
-            if self._whole_digits + self._scale > _DECIMAL256_DIGITS:
-                raise self._inexact(f"needs more than {_DECIMAL256_DIGITS} digits in row {row}")
+    def _observe_number(self, text: str, letter: str, row: int) -> None:
+        if letter in "df" or "e" in text or "E" in text:
+            self._double_row = self._double_row or row
+        elif len(text) > self._whole_digits or len(text) > _DOUBLE_DIGITS or "." in text:
+            whole, _, fraction = text.lstrip("-0").partition(".")
+            if len(whole) > self._whole_digits or len(fraction) > self._scale:
+                self._whole_digits = max(self._whole_digits, len(whole))
+                self._scale = max(self._scale, len(fraction))
+                if self._whole_digits + self._scale > _DECIMAL256_DIGITS:
+                    raise self._inexact(f"needs more than {_DECIMAL256_DIGITS} digits in row {row}")
             if len(whole) > _INT64_DIGITS and not fraction:
                 self._exceeds_int64 |= int(text) not in _INT64
             if len(text) > _DOUBLE_DIGITS and not self._long_number_row and Decimal(repr(float(text))) != Decimal(text):
                 self._long_number_row = row
-        if self._exponent_row and self._long_number_row:
-            raise self._inexact(
-                f"has a double in row {self._exponent_row}, and a number that a double would round "
-                f"in row {self._long_number_row}"
-            )
+        if self._long_number_row and (self._double_row or self._fixed_type == pyarrow.float64()):
+            doubles = f"a double in row {self._double_row}" if self._double_row else "doubles in its first batch"
+            raise self._inexact(f"has {doubles}, and a number that a double would round in row {self._long_number_row}")
 
-    def _number_type(self) -> pyarrow.DataType:
-        if self._exponent_row:
-            return pyarrow.float64()
-        if not self._scale and not self._exceeds_int64:
-            return pyarrow.int64()
-        if self._whole_digits + self._scale <= _DECIMAL128_DIGITS:
-            return pyarrow.decimal128(_DECIMAL128_DIGITS, self._scale)
-        return pyarrow.decimal256(_DECIMAL256_DIGITS, self._scale)
+    def _number_type(self, is_stream: bool) -> pyarrow.DataType:
+        if self._double_row:
+            return pyarrow.float32() if self._letters == {"f"} else pyarrow.float64()
+        if self._letters == {"u"}:
+            return pyarrow.uint64()
+        if "c" not in self._letters:
+            if not self._scale:
+                return _decimal_type(self._whole_digits, 0, False) if self._exceeds_int64 else pyarrow.int64()
+            # A program has written these doubles as JSON. As decimals, their products would overflow.
+            if self._scale > limits.ARROW_DECIMAL_PLACES and not self._long_number_row:
+                return pyarrow.float64()
+        return _decimal_type(self._whole_digits, self._scale, is_stream)
 
     def _mixed(self, kind: type, row: int) -> ValueError:
         assert self._kind is not None

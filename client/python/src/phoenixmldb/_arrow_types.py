@@ -24,17 +24,21 @@ class Number(str):
     __slots__ = ()
 
 
+class Hex(str):
+    """The text of an xs:hexBinary, which would otherwise be read as Base64."""
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True)
 class Column:
-    """An Arrow type. `convert` prepares a value for it, or raises ValueError with the reason."""
+    """An Arrow field. `convert` prepares a value for it, or raises ValueError with the reason."""
 
-    type: pyarrow.DataType
+    field: pyarrow.Field
     convert: Convert
 
 
-# XML Schema requires at least 18 digits, and 38 are the most that Parquet readers commonly support.
-_DEFAULT_DECIMAL = pyarrow.decimal128(38, 18)
-
+# The values of a column decide the scale of a decimal, and whether a time needs nanoseconds.
 _XS_TYPES = {
     "xs:string": pyarrow.string(),
     "xs:boolean": pyarrow.bool_(),
@@ -47,7 +51,7 @@ _XS_TYPES = {
     "xs:unsignedInt": pyarrow.uint32(),
     "xs:unsignedShort": pyarrow.uint16(),
     "xs:unsignedByte": pyarrow.uint8(),
-    "xs:decimal": _DEFAULT_DECIMAL,
+    "xs:decimal": pyarrow.decimal128(38, 0),
     "xs:double": pyarrow.float64(),
     "xs:float": pyarrow.float32(),
     "xs:date": pyarrow.date32(),
@@ -61,6 +65,7 @@ _XS_TYPES = {
 
 _NUMBER = re.compile(r"[+-]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][+-]?[0-9]+)?")
 _DATE = re.compile(r"-?[0-9]{4,}-[0-9]{2}-[0-9]{2}")
+_FRACTION = re.compile(r"(?:(?<=:[0-9]{2}:[0-9]{2})|(?<=[0-9])(?=\.[0-9]+S))\.([0-9]+)")
 _WHITESPACE = " \t\r\n"
 _NANOSECONDS = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -74,31 +79,44 @@ def json_text(value: Any) -> str:
     return str(value) if isinstance(value, Number) else json.dumps(value, ensure_ascii=False)
 
 
-def declared(name: str, given: "str | pyarrow.DataType") -> Column:
+def declared(name: str, given: "str | pyarrow.DataType | pyarrow.Field") -> Column:
     """Resolves one entry of the argument ``types``."""
     if isinstance(given, str):
         if given not in _XS_TYPES:
             raise ValueError(f"column {name!r}: unknown type {given!r}; pass a pyarrow type or {', '.join(_XS_TYPES)}")
         if given == "xs:hexBinary":
-            return Column(_XS_TYPES[given], _atomic(bytes.fromhex))
+            return Column(pyarrow.field(name, _XS_TYPES[given]), _atomic(bytes.fromhex))
         given = _XS_TYPES[given]
-    if not isinstance(given, pyarrow.DataType):
+    if isinstance(given, pyarrow.DataType):
+        given = pyarrow.field(name, given)
+    if not isinstance(given, pyarrow.Field):
         raise TypeError(f"column {name!r}: expected a pyarrow type or a name such as 'xs:date', not {given!r}")
     try:
-        return column_of(given)
+        return Column(given, _field(given))
     except TypeError as error:
         raise TypeError(f"column {name!r}: {error}") from None
 
 
-def column_of(arrow_type: pyarrow.DataType) -> Column:
-    convert = _converter(arrow_type)
-    return Column(arrow_type, lambda value: None if value is None else convert(value))
+def _field(field: pyarrow.Field) -> Convert:
+    convert = _converter(field.type)
+    if field.nullable:
+        return lambda value: None if value is None else convert(value)
+
+    def convert_required(value: Any) -> Any:
+        # pyarrow would accept the null, and the Parquet writer would fail without naming the row.
+        if value is None or (converted := convert(value)) is None:
+            raise ValueError(f"the field {field.name!r} is not nullable")
+        return converted
+
+    return convert_required
 
 
 def _converter(arrow_type: Any) -> Convert:
     kinds = pyarrow.types
-    if kinds.is_string(arrow_type) or kinds.is_large_string(arrow_type):
+    if _is_text(arrow_type):
         return lambda value: str(value) if isinstance(value, str) else json_text(value)
+    if kinds.is_dictionary(arrow_type) and kinds.is_string(arrow_type.value_type):
+        return _converter(arrow_type.value_type)
     if kinds.is_boolean(arrow_type):
         return _atomic(_boolean)
     if kinds.is_integer(arrow_type):
@@ -110,25 +128,28 @@ def _converter(arrow_type: Any) -> Convert:
     if kinds.is_date(arrow_type):
         return _atomic(_date)
     if kinds.is_time(arrow_type):
-        return _atomic(lambda text: _ticks(_time(text), arrow_type.unit))
+        return _atomic(_ticks(_time, arrow_type.unit))
     if kinds.is_timestamp(arrow_type):
-        return _atomic(lambda text: _ticks(_timestamp(text, arrow_type.tz is not None), arrow_type.unit))
+        return _atomic(_ticks(lambda text: _timestamp(text, arrow_type.tz is not None), arrow_type.unit))
     if kinds.is_duration(arrow_type):
-        return _atomic(lambda text: _ticks(_temporal("xs:dayTimeDuration", text, timedelta), arrow_type.unit))
-    if kinds.is_binary(arrow_type) or kinds.is_large_binary(arrow_type):
-        return _atomic(lambda text: base64.b64decode("".join(text.split()), validate=True))
-    if kinds.is_map(arrow_type) and kinds.is_string(arrow_type.key_type):
-        member = column_of(arrow_type.item_type).convert
+        return _atomic(_ticks(lambda text: _temporal("xs:dayTimeDuration", text, timedelta), arrow_type.unit))
+    if kinds.is_binary(arrow_type) or kinds.is_large_binary(arrow_type) or kinds.is_binary_view(arrow_type):
+        from_base64 = _atomic(lambda text: base64.b64decode("".join(text.split()), validate=True))
+        return lambda value: bytes.fromhex(value) if isinstance(value, Hex) else from_base64(value)
+    if kinds.is_map(arrow_type) and _is_text(arrow_type.key_type):
+        member = _field(arrow_type.item_field)
         return lambda value: [(key, member(it)) for key, it in _object(value).items()]
-    if kinds.is_list(arrow_type) or kinds.is_large_list(arrow_type):
-        item = column_of(arrow_type.value_type).convert
-        # The server writes a sequence of one item as that item.
-        return lambda value: [item(it) for it in (value if isinstance(value, list) else [value])]
+    if kinds.is_list(arrow_type) or kinds.is_large_list(arrow_type) or kinds.is_fixed_size_list(arrow_type):
+        return _list(_field(arrow_type.value_field), getattr(arrow_type, "list_size", None))
     if kinds.is_struct(arrow_type):
-        return _struct({field.name: column_of(field.type).convert for field in arrow_type})
+        return _struct({field.name: _field(field) for field in arrow_type})
     if kinds.is_null(arrow_type):
         return _nothing
     raise TypeError(f"the type {arrow_type} is not supported; choose a plain type, and cast the result")
+
+
+def _is_text(arrow_type: pyarrow.DataType) -> bool:
+    return arrow_type in (pyarrow.string(), pyarrow.large_string(), pyarrow.string_view())
 
 
 def _atomic(parse: Callable[[str], Any]) -> Convert:
@@ -235,14 +256,21 @@ def _timestamp(text: str, has_zone: bool) -> timedelta:
     return (value if has_zone else value.replace(tzinfo=UTC)) - _EPOCH
 
 
-def _ticks(length: timedelta, unit: str) -> int:
-    """Given a Python time instead, pyarrow would drop the digits that the unit cannot hold."""
-    ticks, rest = divmod(length // timedelta(microseconds=1) * 1000, _NANOSECONDS[unit])
-    if rest:
-        raise ValueError("it would be rounded")
-    if not -(1 << 63) <= ticks < 1 << 63:
-        raise ValueError("it is out of range")
-    return ticks
+def _ticks(parse_seconds: Callable[[str], timedelta], unit: str) -> Callable[[str], int]:
+    """Python's times end at microseconds, so the fraction of a second is parsed separately."""
+
+    def parse(text: str) -> int:
+        digits = fraction[1].rstrip("0") if (fraction := _FRACTION.search(text)) else ""
+        seconds = parse_seconds(_FRACTION.sub("", text, 1)) // timedelta(seconds=1)
+        sign = -1 if text.startswith("-") else 1
+        ticks, rest = divmod(seconds * 10**9 + sign * int(digits[:9].ljust(9, "0")), _NANOSECONDS[unit])
+        if rest or digits[9:]:
+            raise ValueError("it would be rounded")
+        if not -(1 << 63) <= ticks < 1 << 63:
+            raise ValueError("it is out of range")
+        return ticks
+
+    return parse
 
 
 def _object(value: Any) -> dict[str, Any]:
@@ -251,11 +279,22 @@ def _object(value: Any) -> dict[str, Any]:
     return value
 
 
+def _list(item: Convert, size: int | None) -> Convert:
+    def convert(value: Any) -> list[Any]:
+        # The server writes a sequence of one item as that item.
+        items = value if isinstance(value, list) else [value]
+        if size is not None and len(items) != size:
+            raise ValueError(f"its length is {len(items)}")
+        return [item(it) for it in items]
+
+    return convert
+
+
 def _struct(fields: dict[str, Convert]) -> Convert:
     def convert(value: Any) -> dict[str, Any]:
         if unknown := _object(value).keys() - fields.keys():
             raise ValueError(f"it has the additional key {min(unknown)!r}")
-        return {name: fields[name](member) for name, member in value.items()}
+        return {name: convert_member(value.get(name)) for name, convert_member in fields.items()}
 
     return convert
 

@@ -5,32 +5,35 @@ import json
 from collections import deque
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 from . import _charsets
 from . import _documents as documents
 from . import _limits as limits
 from ._connection import Connection
 from ._content import Body, Content
-from ._http import Job, Request
+from ._http import Job, Request, Response
 from ._retry import Effect
 from .errors import (
+    DocumentsRejected,
     InvalidArgument,
     InvalidDocument,
     PhoenixmlError,
+    RejectedDocument,
     TooLarge,
     UniqueViolation,
     from_problem,
     parse_violations,
     warn_of,
 )
-from .models import RejectedDocument
 
 Entry: TypeAlias = (
     tuple[str, Content]
     | tuple[str, Content, Mapping[str, str] | None]
     | tuple[str, Content, Mapping[str, str] | None, str | None]
 )
+
+_DOCUMENTS_REJECTED = "DOCUMENTS_REJECTED"
 
 _encode = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 
@@ -54,6 +57,14 @@ def _rejected(name: str, error: PhoenixmlError) -> RejectedDocument:
     return RejectedDocument(name, error)
 
 
+async def _receive_outcome(response: Response) -> dict[str, Any]:
+    """Rejections do not end the load. Servers up to version 0.6.0 list them in a response that has no error code."""
+    outcome = await response.json()
+    if outcome.get("code", _DOCUMENTS_REJECTED) != _DOCUMENTS_REJECTED:
+        raise from_problem(outcome)
+    return outcome
+
+
 @dataclass
 class _Batch:
     names: set[str] = field(default_factory=set)
@@ -66,11 +77,12 @@ class BulkLoad:
         self._connection = connection
         self._container = container
         self._batch = _Batch()
-        self._in_flight: deque[tuple[set[str], Job[list[RejectedDocument]]]] = deque()
+        self._in_flight: deque[tuple[set[str], Job[dict[str, Any]]]] = deque()
         self._unconfirmed_names: set[str] = set()
+        self._stored = 0
         self._rejected: list[RejectedDocument] = []
 
-    async def run(self, entries: Iterable[Entry]) -> list[RejectedDocument]:
+    async def run(self, entries: Iterable[Entry]) -> None:
         transport = self._connection.transport
         try:
             for entry in entries:
@@ -89,12 +101,26 @@ class BulkLoad:
         finally:
             for _, job in self._in_flight:
                 await job.discard()
-        return self._rejected
+        if self._rejected:
+            raise self._rejection()
+
+    def _rejection(self) -> DocumentsRejected:
+        count, first = len(self._rejected), self._rejected[0]
+        error = DocumentsRejected(
+            _DOCUMENTS_REJECTED,
+            f"rejected {count} of {count + self._stored} documents; the first is {first.name}: {first.error.message}",
+            "correct the documents in the attribute rejected, and load them again; the others are stored",
+        )
+        error.stored, error.rejected = self._stored, tuple(self._rejected)
+        # The traceback then shows the advice for the first document.
+        error.__cause__ = first.error
+        return error
 
     async def _add(self, name: str, body: Body, metadata: Mapping[str, str] | None, media_type: str | None) -> None:
         if body.is_large:
             try:
                 info = await documents.put(self._connection, self._container, name, body, metadata, None, media_type)
+                self._stored += 1
                 warn_of(info.warnings)
             except (InvalidArgument, InvalidDocument, TooLarge, UniqueViolation) as error:
                 self._rejected.append(_rejected(name, error))
@@ -116,8 +142,11 @@ class BulkLoad:
 
     async def _collect_oldest(self) -> None:
         names, job = self._in_flight[0]
-        self._rejected += await job.result()
+        outcome = await job.result()
         self._in_flight.popleft()
+        self._stored += outcome["stored"]
+        self._rejected += [_rejected(error["name"], from_problem(error)) for error in outcome["errors"]]
+        warn_of(parse_violations(outcome, "warnings"))
         self._unconfirmed_names -= names
 
     async def _drain(self) -> None:
@@ -126,9 +155,8 @@ class BulkLoad:
         while self._in_flight:
             await self._collect_oldest()
 
-    async def _store(self, lines: bytes) -> list[RejectedDocument]:
+    async def _store(self, lines: bytes) -> dict[str, Any]:
         path = f"{documents.container_path(self._container)}/documents"
-        request = Request("POST", path, Effect.WRITE, headers={"Content-Type": "application/x-ndjson"}, body=lines)
-        outcome = await self._connection.json(request)
-        warn_of(parse_violations(outcome, "warnings"))
-        return [_rejected(error["name"], from_problem(error)) for error in outcome["errors"]]
+        headers = {"Content-Type": "application/x-ndjson"}
+        request = Request("POST", path, Effect.WRITE, headers=headers, body=lines, lists_rejections=True)
+        return await self._connection.call(request, _receive_outcome)

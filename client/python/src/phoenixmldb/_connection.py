@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import math
 import os
 import re
 import ssl
@@ -311,8 +312,11 @@ async def _raise_for_status(request: Request, response: Response) -> None:
         raise ConnectionFailure("the HTTP API is not served here; it requires version 0.3.0", may_have_arrived=False)
     if response.status in (200, 201, 202) or (response.status == 204 and request.method == "PATCH"):
         return
-    body = await response.read(limits.ERROR_BODY_BYTES_MAX)
-    if response.media_type == "application/problem+json" and "code" in (problem := json_object(body)):
+    is_problem = response.media_type == "application/problem+json"
+    if is_problem and request.lists_rejections and response.status == 422:
+        return
+    body = await response.read(math.inf if is_problem and request.lists_rejections else limits.ERROR_BODY_BYTES_MAX)
+    if is_problem and "code" in (problem := json_object(body)):
         raise from_problem(problem)
     summary = f"HTTP status {response.status}: {body[:200].decode(errors='replace').strip()!r}"
     if response.status >= 500:

@@ -18,8 +18,16 @@ from ._documents import AsyncDocumentReader, MergePatch, ReadOptions
 from ._history import revert
 from ._http import Request, Response
 from ._retry import Effect
-from ._structure import ContainerDescription, parse_description
-from .errors import DeadlineExceeded, DocumentNotFound, NotFound, PhoenixmlError, SchemaViolation, UniqueViolation
+from ._structure import ContainerDescription, DescriptionView, parse_description
+from .errors import (
+    DeadlineExceeded,
+    DocumentNotFound,
+    NotFound,
+    PhoenixmlError,
+    RejectedDocument,
+    SchemaViolation,
+    UniqueViolation,
+)
 from .models import (
     Consistency,
     ContainerInfo,
@@ -29,7 +37,6 @@ from .models import (
     Index,
     IndexScope,
     PatchResult,
-    RejectedDocument,
     ValidationReport,
     parse_container_info,
     parse_document_info,
@@ -116,13 +123,17 @@ class AsyncContainer:
         return await documents.patch(self._connection, self.name, name, changes, if_version, Effect.PATCH)
 
     async def put_many(self, entries: Mapping[str, Content] | Iterable[Entry]) -> builtins.list[RejectedDocument]:
-        """Stores documents in concurrent batches, and returns those that were rejected. The load is not atomic.
+        """Stores documents in concurrent batches, and returns an empty list. The load is not atomic.
 
         Takes a mapping from names to content, or an iterable of ``(name, content)``, ``(name, content, metadata)`` or,
         for binary documents, ``(name, content, metadata, media_type)``. The iterable is consumed lazily.
+
+        Raises:
+            DocumentsRejected: After the last batch, if any document was not stored.
         """
         pairs: Iterable[Entry] = entries.items() if isinstance(entries, Mapping) else entries
-        return await BulkLoad(self._connection, self.name).run(pairs)
+        await BulkLoad(self._connection, self.name).run(pairs)
+        return []
 
     async def get(self, name: str, **options: Unpack[ReadOptions]) -> Document:
         """Reads a document into memory, or raises DocumentNotFound."""
@@ -182,9 +193,15 @@ class AsyncContainer:
         """
         return await open_feed(self._connection, f"{self._path}/changes", options)
 
-    async def structure(self, prefix: str = "") -> ContainerDescription:
-        """Lists the paths of the documents whose names begin with ``prefix``, with their counts, types and values."""
-        request = Request("GET", f"{self._path}/structure", parameters={"prefix": prefix})
+    async def structure(
+        self, prefix: str = "", *, path: str | None = None, view: DescriptionView | None = None
+    ) -> ContainerDescription:
+        """Lists the paths of the documents whose names begin with ``prefix``, with their counts, types and values.
+
+        ``path``, such as ``/article/front``, restricts the description to one element and what is below it. The view
+        ``"names"`` has one entry for each element name instead, and ``"auto"`` chooses it for recursive vocabularies.
+        """
+        request = Request("GET", f"{self._path}/structure", parameters={"prefix": prefix, "path": path, "view": view})
         return parse_description(await self._connection.json(request))
 
     async def validate(self, prefix: str = "") -> AsyncGenerator[ValidationReport, None]:

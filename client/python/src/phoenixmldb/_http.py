@@ -49,6 +49,8 @@ class Request:
     """The time that an attempt may need. No later one is begun, unless the write may already have been applied."""
     optional_parameter: str | None = None
     """A parameter that is left out if a node rejects it."""
+    lists_rejections: bool = False
+    """A problem document may have any length, and one with status 422 is received like a success."""
 
     def with_parameters(self, **parameters: object) -> "Request":
         return replace(self, parameters={**self.parameters, **parameters})

@@ -113,3 +113,7 @@ ARROW_DEPTH_MAX = 30
 
 # Enough of a value to recognize it in an error message.
 QUOTED_CHARACTERS_MAX = 60
+
+# The decimal places of a streamed column, whose later rows are unknown. DuckDB adds the scales of factors within 38
+# digits, so a product of two such columns keeps 20 whole digits. Stored JSON numbers with more places count as doubles.
+ARROW_DECIMAL_PLACES = 9

@@ -97,7 +97,7 @@ def query_request(
         f"/v1/{route}",
         Effect.UNREPEATABLE if route == "update" else Effect.READ,
         {"consistency": consistency},
-        headers={"Content-Type": JSON, "Accept": accept},
+        headers={"Content-Type": JSON, "Accept": accept, "Prefer": "value-types"},
         body=json.dumps({"query": query, **(defaults or {}), **members}).encode(),
         timeout_s=None if timeout_s is None else checked_timeout("timeout", timeout_s),
         advise=functools.partial(_advise_tuple, variables or {}),
@@ -217,7 +217,7 @@ class AsyncResultStream:
         """
         from . import _arrow
 
-        builder = _arrow.BatchBuilder(types, batch_rows)
+        builder = _arrow.BatchBuilder(types, batch_rows, is_stream=True)
         while (item := await self._next_item()) is not None:
             builder.add(item)
             if builder.is_full:

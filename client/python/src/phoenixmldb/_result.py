@@ -1,11 +1,11 @@
 """The complete result of a query."""
 
 import functools
-import warnings
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Any, Literal, TypeAlias, get_args, overload
+from typing import TYPE_CHECKING, Any, get_args, overload
 
-from . import _xml
+from . import _frames
+from ._frames import Markup
 from .errors import Unavailable
 from .models import Item, Summary
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from ._arrow import ColumnTypes
 
-Markup: TypeAlias = Literal["text", "xml", "omit"]
+_EXACT_FLOAT_MAX = 2**53
 
 
 class Result(Sequence[Any]):
@@ -67,40 +67,37 @@ class Result(Sequence[Any]):
         """Returns elements as XML, maps and arrays as JSON, and other items as their string values."""
         return [item.text for item in self.items]
 
-    def to_pandas(self, *, markup: Markup | None = None) -> "pandas.DataFrame":
+    def to_pandas(self, *, markup: Markup = "xml") -> "pandas.DataFrame":
         """Returns one row per item.
 
-        The columns are the keys of a map, the positions of an array, or the attributes and children of an element, by
-        local name. A repeated name gives a list. Any other item is in the column ``value``. The columns of an element
-        are strings, so query stored JSON with ``json_nodes=True``.
+        The columns are the keys of a map, the positions of an array, or those that CSV output gives an element: its
+        attributes and children, ``total/@currency`` for an attribute of a child, and ``item_2`` for a repeated child.
+        Any other item is in the column ``value``. The columns of an element are strings, so query stored JSON with
+        ``json_nodes=True``.
 
-        ``markup`` decides what becomes of a child that has child elements: its ``"text"``, its ``"xml"``, or nothing
-        (``"omit"``). By default, it is omitted with a warning.
+        A cell holds the text of an element. ``markup`` decides what becomes of one that has child elements: its
+        ``"xml"``, its ``"text"``, or nothing (``"omit"``).
         """
         self._check_exportable()
-        if markup not in (None, *get_args(Markup)):
+        if markup not in get_args(Markup):
             raise ValueError(f"markup must be 'text', 'xml' or 'omit', not {markup!r}")
         try:
             import pandas
         except ImportError as error:
             raise ImportError("to_pandas() requires pandas; run: pip install 'phoenixmldb[pandas]'") from error
-        omitted: set[str] = set()
-        rows = [_row(value, markup or "omit", omitted) for value in self]
-        if omitted and markup is None:
-            names = ", ".join(sorted(omitted))
-            warnings.warn(f"omitted children with markup: {names}; pass markup='text', 'xml' or 'omit'", stacklevel=2)
+        rows = _frames.rows(self.items, markup)
         frame = pandas.DataFrame(rows)
         # Beside a missing value or a fraction, pandas turns an integer into a float.
-        for name in {name for row in rows for name, value in row.items() if _exceeds_float(value)}:
-            if frame[name].dtype.kind == "f":
+        for name, column in frame.select_dtypes("float").items():
+            if column.abs().max() >= _EXACT_FLOAT_MAX and any(_exceeds_float(row.get(name)) for row in rows):
                 frame[name] = pandas.Series([row.get(name) for row in rows], dtype=object)
         return frame
 
     def to_arrow(self, types: "ColumnTypes | None" = None) -> "pyarrow.Table":
         """Returns one typed row per item, which must be a map or a JSON object. A missing value is null.
 
-        Numbers, strings, Booleans, lists and maps are inferred from all rows, and decimals stay exact. ``types``
-        declares other columns by name, each with a pyarrow type or a name such as ``"xs:date"``.
+        A column has the type that its values have in the query, and decimals stay exact. ``types`` declares columns by
+        name, each with a pyarrow type or a name such as ``"xs:date"``. If it is a schema, the table has exactly that.
 
         Raises:
             ValueError: An item is not a row, a column has mixed types, or a value does not fit its declared type.
@@ -119,49 +116,4 @@ class Result(Sequence[Any]):
 
 
 def _exceeds_float(value: object) -> bool:
-    return isinstance(value, int) and abs(value) > 2**53
-
-
-def _row(value: Any, markup: Markup, omitted: set[str]) -> dict[Any, Any]:
-    if isinstance(value, dict):
-        return value
-    if isinstance(value, list):
-        return dict(enumerate(value))
-    if not _xml.is_element(value):
-        return {"value": value}
-    fields = [*value.attrib.items()]
-    for child in (children := _children(value)):
-        if markup == "text" or not _children(child):
-            fields.append((child.tag, _text(child)))
-        elif markup == "xml":
-            fields.append((child.tag, _xml.serialize(child, as_document=False)))
-        else:
-            omitted.add(_local_name(child.tag))
-    if not children and (text := _text(value)):
-        fields.append((value.tag, text))
-    columns: dict[str, list[str | None]] = {}
-    for name, text in fields:
-        columns.setdefault(_local_name(name), []).append(text)
-    return {name: texts[0] if len(texts) == 1 else texts for name, texts in columns.items()}
-
-
-def _children(element: Any) -> list[Any]:
-    # Comments and processing instructions have a function as their tag.
-    return [child for child in element if isinstance(child.tag, str)]
-
-
-def _local_name(name: str) -> str:
-    return name.rpartition("}")[2]
-
-
-def _text(element: Any) -> str | None:
-    """The string value. It uses no recursion, because documents may be nested more deeply than Python allows."""
-    parts = []
-    pending = [element]
-    while pending:
-        if isinstance(node := pending.pop(), str):
-            parts.append(node)
-        elif isinstance(node.tag, str):
-            parts.append(node.text or "")
-            pending += [part for child in reversed(node) for part in (child.tail or "", child)]
-    return "".join(parts) or None
+    return isinstance(value, int) and abs(value) > _EXACT_FLOAT_MAX

@@ -1,8 +1,10 @@
 """The description of a container's paths."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
-from typing import Any, Literal
+from dataclasses import dataclass, field
+from typing import Any, Literal, TypeAlias
+
+DescriptionView: TypeAlias = Literal["paths", "names", "auto"]
 
 
 @dataclass(frozen=True)
@@ -53,6 +55,10 @@ class PathDescription:
     """Paths below this one are omitted."""
     estimated: frozenset[str]
     """The names of the fields that are estimates. All others are exact."""
+    parents: Mapping[str, int] = field(default_factory=dict)
+    """In the view ``names``: the number of these nodes below each name. ``/`` is the document node."""
+    children: Mapping[str, int] = field(default_factory=dict)
+    """In the view ``names``: the number of child elements of each name."""
 
 
 @dataclass(frozen=True)
@@ -65,6 +71,10 @@ class ContainerDescription:
     """The namespace of each prefix in the paths."""
     paths: Mapping[str, PathDescription]
     """By path. Each is followed by its attributes and then by its child elements."""
+    view: Literal["paths", "names"] = "paths"
+    """In the view ``names``, each path has the form ``//name`` or ``//name/@attribute``."""
+    path_count: int = 0
+    """The number of entries in the view ``paths``."""
 
 
 _FIELDS = {"distinctValues": "distinct_values", "distinctNames": "distinct_names"}
@@ -99,9 +109,18 @@ def _parse_path(members: Mapping[str, Any]) -> PathDescription:
         names=_counts(members["names"]),
         truncated=members["truncated"],
         estimated=frozenset(_FIELDS.get(name, name) for name in members["estimated"]),
+        parents=_counts(members.get("parents", ())),
+        children=_counts(members.get("children", ())),
     )
 
 
 def parse_description(members: Mapping[str, Any]) -> ContainerDescription:
     paths = {path["path"]: _parse_path(path) for path in members["paths"]}
-    return ContainerDescription(members["documents"], int(members["readTimestamp"]), members["namespaces"], paths)
+    return ContainerDescription(
+        documents=members["documents"],
+        timestamp=int(members["readTimestamp"]),
+        namespaces=members["namespaces"],
+        paths=paths,
+        view=members.get("view", "paths"),
+        path_count=members.get("pathCount", len(paths)),
+    )

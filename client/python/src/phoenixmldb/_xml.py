@@ -11,6 +11,7 @@ from xml.etree import ElementTree
 from . import _element_tree, _prolog
 
 _UNESCAPED_SECTION = re.compile(rf"{_prolog.COMMENT_OR_INSTRUCTION}|(<!\[CDATA\[.*?]]>)", re.DOTALL)
+_PLAIN_ELEMENT = re.compile(r'<(?![!?])[^<>"]*+(?:"[^"]*+"[^<>"]*+)*+>([^<&]*+)</[^<>]*+>')
 
 
 @functools.cache
@@ -38,6 +39,34 @@ def parse(content: bytes) -> Any:
         # lxml discards the references to parameter entities.
         parser.original_doctypes = {_identity(dtd): _prolog.of(content.decode()).doctype}
     return root
+
+
+def parse_fragment(markup: str) -> Any:
+    """Returns an element around the markup of any node. A document node can have text and several elements."""
+    return parse(f"<fragment>{markup}</fragment>".encode())
+
+
+def string_value(element: Any) -> str:
+    """It uses no recursion, because documents may be nested more deeply than Python allows."""
+    parts = []
+    pending = [element]
+    while pending:
+        if isinstance(node := pending.pop(), str):
+            parts.append(node)
+        elif isinstance(node.tag, str):
+            parts.append(node.text or "")
+            pending += [part for child in reversed(node) for part in (child.tail or "", child)]
+    return "".join(parts)
+
+
+def plain_text(markup: str) -> str | None:
+    """The text of a serialized element that needs no parser, which is much slower."""
+    return plain[1] if (plain := _PLAIN_ELEMENT.fullmatch(markup)) else None
+
+
+def text_of(markup: str) -> str:
+    """The string value of an element or document that the server has serialized."""
+    return plain_text(markup) or string_value(parse_fragment(markup))
 
 
 def is_element(value: object) -> bool:

@@ -73,6 +73,26 @@ class UniqueViolation(PhoenixmlError):
     """Another document has the same value in a unique index. Nothing was stored, and a retry would fail again."""
 
 
+@dataclass(frozen=True)
+class RejectedDocument:
+    """A document that a bulk load did not store."""
+
+    name: str
+    error: PhoenixmlError
+
+
+class DocumentsRejected(PhoenixmlError):
+    """A bulk load has run to its end, but has not stored every document.
+
+    Attributes:
+        stored: The number of documents that were stored.
+        rejected: The others, each with its error.
+    """
+
+    stored: int = 0
+    rejected: tuple[RejectedDocument, ...] = ()
+
+
 class SchemaWarning(UserWarning):
     """A schema warning from a call whose result has no ``warnings``. Its argument is the `Violation`."""
 

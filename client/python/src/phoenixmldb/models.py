@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, TypeAlias
 
 from . import _charsets, _values, _xml
-from .errors import PhoenixmlError, Violation, parse_violations
+from .errors import Violation, parse_violations
 
 Consistency: TypeAlias = Literal["strong", "stale"]
 Isolation: TypeAlias = Literal["snapshot", "serializable"]
@@ -142,14 +142,6 @@ class ChangePage:
 
 
 @dataclass(frozen=True)
-class RejectedDocument:
-    """A document that a bulk load did not store."""
-
-    name: str
-    error: PhoenixmlError
-
-
-@dataclass(frozen=True)
 class ContainerInfo:
     """The options of a container. The counts are None in a list of containers."""
 
@@ -210,6 +202,8 @@ class Index:
     state: str
     failure: str | None = None
     """In the state ``failed``: the existing documents that the index rejects."""
+    enforced: bool = False
+    """In the states ``failed`` and ``cancelled``: this was the rebuild of a unique index, which still applies."""
 
 
 @dataclass(frozen=True)
@@ -221,6 +215,8 @@ class Item:
     text: str
     document: str | None
     """The stored document that contains the item, as ``container/name``."""
+    types: str | None = None
+    """For a map or array: one letter for the type of each value in it, as in the HTTP API."""
 
     @property
     def value(self) -> Any:
@@ -492,11 +488,12 @@ def parse_change_page(members: Mapping[str, Any]) -> ChangePage:
 
 
 def parse_index(members: Mapping[str, Any]) -> Index:
-    return Index(members["name"], members["definition"], members["state"], members.get("failure"))
+    enforced = members.get("enforced", False)
+    return Index(members["name"], members["definition"], members["state"], members.get("failure"), enforced)
 
 
 def parse_item(members: Mapping[str, Any]) -> Item:
-    return Item(members["kind"], members["text"], members.get("document"))
+    return Item(members["kind"], members["text"], members.get("document"), members.get("types"))
 
 
 def parse_summary(members: Mapping[str, Any]) -> Summary:

@@ -11,6 +11,7 @@ import io.phoenixmldb.client.ContainerInfo;
 import io.phoenixmldb.client.ContainerOptions;
 import io.phoenixmldb.client.ContainerSettings;
 import io.phoenixmldb.client.DeletedContainer;
+import io.phoenixmldb.client.DescriptionView;
 import io.phoenixmldb.client.IndexInfo;
 import io.phoenixmldb.client.NewDocument;
 import io.phoenixmldb.client.PathDescription;
@@ -65,6 +66,11 @@ final class ContainerTest extends ClusterFixture {
         assertEquals(new PathDescription.ValueCount("2", 2), path.values().get(0));
         assertEquals(new PathDescription.Bucket(2, 3, 2), path.range().orElseThrow().histogram().get(1));
         assertCode("CONTAINER_NOT_FOUND", () -> db.describe("never-described", ""));
+
+        ContainerDescription byName = db.describe(container, "", "/a/n", DescriptionView.NAMES);
+        assertEquals(DescriptionView.NAMES, byName.view());
+        assertEquals(List.of("//a:n"), byName.paths().stream().map(PathDescription::path).toList());
+        assertEquals(List.of(new PathDescription.ValueCount("a:a", 4)), byName.paths().get(0).parents());
     }
 
     @Test
@@ -153,6 +159,15 @@ final class ContainerTest extends ClusterFixture {
             assertEquals(List.of(7L), client.queryWithReport(partial).missingShards());
         }
         assertEquals(List.of(), db.queryWithReport(partial).missingShards());
+    }
+
+    @Test
+    void aFailedUniqueIndexSaysWhetherItIsEnforced() throws IOException {
+        String index = "{\"name\":\"i\",\"definition\":\"a unique\",\"state\":\"failed\"";
+        try (var node = new RawNode(RawNode.ok("{\"indexes\":[" + index + ",\"enforced\":true}," + index + "}]}"));
+                PhoenixmlClient client = node.client().build()) {
+            assertEquals(List.of(true, false), client.indexes("c").stream().map(IndexInfo::enforced).toList());
+        }
     }
 
     @Test

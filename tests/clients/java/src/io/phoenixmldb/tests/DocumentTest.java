@@ -16,6 +16,7 @@ import io.phoenixmldb.client.ConditionFailedException;
 import io.phoenixmldb.client.ContainerOptions;
 import io.phoenixmldb.client.Content;
 import io.phoenixmldb.client.DocumentInfo;
+import io.phoenixmldb.client.DocumentsRejectedException;
 import io.phoenixmldb.client.NewDocument;
 import io.phoenixmldb.client.PutOptions;
 import io.phoenixmldb.client.ReadOptions;
@@ -113,17 +114,28 @@ final class DocumentTest extends ClusterFixture {
             assertTrue(n < 1001 || db.exists(container, "n0"));
             return new NewDocument("n" + n, "<n/>");
         });
-        BulkLoadResult result = db.putAll(container, Stream.concat(many, Stream.of(
+        Stream<NewDocument> all = Stream.concat(many, Stream.of(
                 new NewDocument("bad", "<a>"),
                 new NewDocument("n1001", Content.of(new ByteArrayInputStream("<last/>".getBytes(UTF_8)))),
                 new NewDocument("bad stream", Content.of(new ByteArrayInputStream(new byte[] {'<'}))),
-                new NewDocument("text", Content.of(new byte[] {-23}).binary("a/b;charset=latin1"), Map.of("k", "v")))));
+                new NewDocument("text", Content.of(new byte[] {-23}).binary("a/b;charset=latin1"), Map.of("k", "v"))));
+        var error = assertThrows(DocumentsRejectedException.class, () -> db.putAll(container, all));
+        BulkLoadResult result = error.result();
         assertEquals(1004, result.stored());
         assertEquals(List.of("bad", "bad stream"), result.rejected().stream().map(entry -> entry.name()).toList());
         assertEquals("<last/>", text("n1001"));
         assertEquals("é", text("text"));
         assertEquals(Map.of("k", "v"), db.metadata(container, "text"));
         assertEquals(1003, db.list(container, "").count());
+    }
+
+    @Test
+    void aBulkLoadThrowsIfAnOlderServerListsRejectionsInASuccess() throws IOException {
+        String errors = "[{\"name\":\"a\",\"code\":\"MALFORMED_DOCUMENT\",\"detail\":\"not closed\"}]";
+        try (var node = new RawNode(RawNode.ok("{\"stored\":0,\"errors\":" + errors + "}"));
+                var client = node.client().build()) {
+            assertCode("DOCUMENTS_REJECTED", () -> client.putAll("c", Stream.of(new NewDocument("a", "<a>"))));
+        }
     }
 
     @Test

@@ -10,6 +10,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.phoenixmldb.client.BulkLoadResult;
 import io.phoenixmldb.client.ContainerInfo;
 import io.phoenixmldb.client.ContainerOptions;
+import io.phoenixmldb.client.DocumentsRejectedException;
 import io.phoenixmldb.client.IndexInfo;
 import io.phoenixmldb.client.IndexScope;
 import io.phoenixmldb.client.NewDocument;
@@ -57,7 +58,9 @@ final class PlacementTest extends ClusterFixture {
                 db.awaitIndex(container, index, PATIENCE));
         db.put(container, "a", USER);
         assertThrows(UniqueViolationException.class, () -> db.put(container, "b", USER));
-        BulkLoadResult loaded = db.putAll(container, Stream.of(new NewDocument("b", USER)));
+        Stream<NewDocument> again = Stream.of(new NewDocument("b", USER));
+        var error = assertThrows(DocumentsRejectedException.class, () -> db.putAll(container, again));
+        BulkLoadResult loaded = error.result();
         assertEquals(List.of("UNIQUE_VIOLATION"), loaded.rejected().stream().map(it -> it.code()).toList());
         try (Transaction transaction = db.begin()) {
             transaction.put(container, "b", USER);

@@ -47,11 +47,8 @@ final class StoreSources {
                 Path file = Path.of(arguments[index]);
                 db.put(container, "original", Content.of(file));
                 var sources = new StoreSources(Files.readAllBytes(file)).all(db, db.get(container, "original"));
-                var result = db.putAll(container, sources.entrySet().stream().map(kind ->
+                db.putAll(container, sources.entrySet().stream().map(kind ->
                         new NewDocument(kind.getKey() + "/" + file.getFileName(), Content.of(kind.getValue()))));
-                if (!result.rejected().isEmpty()) {
-                    throw new AssertionError(result.rejected());
-                }
             }
         }
     }

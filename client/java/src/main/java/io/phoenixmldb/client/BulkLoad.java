@@ -2,10 +2,15 @@ package io.phoenixmldb.client;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.phoenixmldb.client.internal.cluster.Problem;
+import io.phoenixmldb.client.internal.cluster.ProblemException;
 import io.phoenixmldb.client.internal.cluster.Request;
 import io.phoenixmldb.client.internal.http.Body;
+import io.phoenixmldb.client.internal.http.Response;
+import io.phoenixmldb.client.internal.text.Json;
 import io.phoenixmldb.client.internal.text.JsonWriter;
 import java.io.ByteArrayOutputStream;
+import java.io.IOException;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -52,7 +57,11 @@ final class BulkLoad {
 
     BulkLoadResult finish() {
         flush();
-        return new BulkLoadResult(stored, List.copyOf(rejected), List.copyOf(warnings));
+        var result = new BulkLoadResult(stored, List.copyOf(rejected), List.copyOf(warnings));
+        if (!rejected.isEmpty()) {
+            throw new DocumentsRejectedException(result);
+        }
+        return result;
     }
 
     private void flush() {
@@ -60,13 +69,23 @@ final class BulkLoad {
             return;
         }
         Request request = client.write("POST", Routes.documents(container))
-                .body(Body.of(batch.toByteArray()), "application/x-ndjson");
-        BulkLoadResult result = client.sendJson(request, BulkLoadResult::from);
+                .body(Body.of(batch.toByteArray()), "application/x-ndjson")
+                .listsRejections();
+        BulkLoadResult result = client.send(request, BulkLoad::readOutcome);
         stored += result.stored();
         rejected.addAll(result.rejected());
         warnings.addAll(result.warnings());
         batch.reset();
         batched = 0;
+    }
+
+    /** Rejections do not end the load. Servers up to version 0.6.0 list them in a response that has no error code. */
+    private static BulkLoadResult readOutcome(Response response) throws IOException, ProblemException {
+        Json outcome = response.json();
+        if (outcome.has("code") && !outcome.text("code").equals(DocumentsRejectedException.CODE)) {
+            throw new ProblemException(Problem.from(outcome), null);
+        }
+        return BulkLoadResult.from(outcome);
     }
 
     private void putSeparately(NewDocument document) {

@@ -1,16 +1,18 @@
 package io.phoenixmldb.client;
 
 import io.phoenixmldb.client.internal.text.Json;
+import java.io.Serializable;
 import java.util.List;
 
 /**
  * The outcome of {@link PhoenixmlClient#putAll}.
  *
  * @param stored the number of documents that were stored
- * @param rejected the documents that were not
+ * @param rejected the documents that were not; empty except in a {@link DocumentsRejectedException}
  * @param warnings the violations that the container's schemas tolerate
  */
-public record BulkLoadResult(long stored, List<Rejected> rejected, List<SchemaViolation> warnings) {
+public record BulkLoadResult(long stored, List<Rejected> rejected, List<SchemaViolation> warnings)
+        implements Serializable {
     /**
      * A document that was not stored.
      *
@@ -19,7 +21,8 @@ public record BulkLoadResult(long stored, List<Rejected> rejected, List<SchemaVi
      * @param message what is wrong
      * @param violations the reasons for a {@code SCHEMA_VIOLATION}
      */
-    public record Rejected(String name, String code, String message, List<SchemaViolation> violations) {}
+    public record Rejected(String name, String code, String message, List<SchemaViolation> violations)
+            implements Serializable {}
 
     static BulkLoadResult from(Json json) {
         List<Rejected> rejected = json.list("errors", error -> new Rejected(

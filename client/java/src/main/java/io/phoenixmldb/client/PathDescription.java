@@ -26,6 +26,8 @@ import java.util.Optional;
  * @param names for a wildcard, the most frequent local names
  * @param truncated whether paths below this one are omitted
  * @param estimated the names of the components that are estimates; all others are exact
+ * @param parents in the view {@code NAMES}, the number of these nodes below each name; {@code /} is the document node
+ * @param children in the view {@code NAMES}, the number of child elements of each name
  */
 public record PathDescription(
         String path,
@@ -45,7 +47,9 @@ public record PathDescription(
         long distinctNames,
         List<ValueCount> names,
         boolean truncated,
-        List<String> estimated) {
+        List<String> estimated,
+        List<ValueCount> parents,
+        List<ValueCount> children) {
     /**
      * A frequent value or name.
      *
@@ -102,6 +106,8 @@ public record PathDescription(
                 json.integer("distinctNames"),
                 json.list("names", ValueCount::from),
                 json.bool("truncated"),
-                json.texts("estimated"));
+                json.texts("estimated"),
+                json.has("parents") ? json.list("parents", ValueCount::from) : List.of(),
+                json.has("children") ? json.list("children", ValueCount::from) : List.of());
     }
 }

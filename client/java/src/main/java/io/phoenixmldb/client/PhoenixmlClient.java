@@ -146,9 +146,21 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
      * and values.
      */
     public ContainerDescription describe(String container, String prefix) {
+        return describe(container, prefix, "", DescriptionView.PATHS);
+    }
+
+    /**
+     * Describes one element and what is below it, such as {@code /article/front}, or whole documents if the path is
+     * empty. The view chooses between an entry for each path and one for each element name.
+     */
+    public ContainerDescription describe(String container, String prefix, String path, DescriptionView view) {
         Objects.requireNonNull(prefix, "prefix");
-        var request = new Request("GET", Routes.container(container) + "/structure");
-        return sendJson(request.parameter("prefix", prefix), ContainerDescription::from);
+        // Servers up to version 0.6.0 reject the last two parameters.
+        var request = new Request("GET", Routes.container(container) + "/structure")
+                .parameter("prefix", prefix)
+                .parameter("path", path.isEmpty() ? null : path)
+                .parameter("view", view.parameter());
+        return sendJson(request, ContainerDescription::from);
     }
 
     /**
@@ -254,7 +266,9 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
 
     /**
      * Stores documents in batches, replacing existing ones. Only one batch and the result are held in memory. The load
-     * is not atomic: rejected documents are returned, and after an exception some documents may have been stored.
+     * is not atomic: after an exception, some documents may have been stored.
+     *
+     * @throws DocumentsRejectedException after the last batch, if any document was not stored
      */
     public BulkLoadResult putAll(String container, Stream<NewDocument> documents) {
         var load = new BulkLoad(this, container);

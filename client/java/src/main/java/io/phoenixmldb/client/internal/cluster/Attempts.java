@@ -57,7 +57,8 @@ final class Attempts {
             if (response.header("Server").isPresent() || response.header("Via").isPresent()) {
                 hasSeenProxy = true;
             }
-            if (response.status() >= 300) {
+            boolean hasOutcomes = request.listsRejections && response.status() == 422 && isProblem(response);
+            if (response.status() >= 300 && !hasOutcomes) {
                 throw rejection(request, response, exchange.wasSent());
             }
             T value = reader.read(response);
@@ -92,9 +93,13 @@ final class Attempts {
         return response.header(CLUSTER_HEADER).filter(Request::isHeaderValue);
     }
 
+    private static boolean isProblem(Response response) {
+        return response.header("Content-Type").orElse("").startsWith("application/problem+json");
+    }
+
     private Failure rejection(Request request, Response response, boolean sent) throws IOException {
         int status = response.status();
-        if (!response.header("Content-Type").orElse("").startsWith("application/problem+json")) {
+        if (!isProblem(response)) {
             if (status == 413 || status == 414 || status == 431) {
                 return new Failure(Failure.Kind.GATEWAY, Problem.of("TOO_LARGE",
                         response.node().address() + " rejected the request as too large, with HTTP status " + status,
@@ -103,7 +108,7 @@ final class Attempts {
             String reason = "HTTP status " + status + " without a problem document";
             return new Failure(Failure.Kind.LOST, reason, sent && status >= 500, null);
         }
-        Problem problem = Problem.from(response.json(PROBLEM_BYTES_MAX));
+        Problem problem = Problem.from(request.listsRejections ? response.json() : response.json(PROBLEM_BYTES_MAX));
         String meant = request.headers.get(CLUSTER_HEADER);
         String named = clusterOf(response).orElse(null);
         // A node of the client's cluster can pass on the same code from a peer.

@@ -27,6 +27,7 @@ public final class Request {
     boolean inTransaction;
     boolean anonymous;
     boolean mayFallBack;
+    boolean listsRejections;
 
     private Document document;
     private boolean readsDocuments;
@@ -73,6 +74,12 @@ public final class Request {
 
     public Request json(Map<String, ?> members) {
         return body(Body.of(JsonWriter.write(members).getBytes(UTF_8)), "application/json");
+    }
+
+    /** A problem document may then be as long as any response, and one with status 422 is read like a success. */
+    public Request listsRejections() {
+        listsRejections = true;
+        return this;
     }
 
     /** Marks a write. It gets a write ID from the session, unless that is null. */
