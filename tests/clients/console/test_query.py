@@ -22,6 +22,21 @@ def test_a_result_can_be_downloaded_as_csv(page: Page, cluster: Cluster) -> None
     assert download.value.path().read_text(encoding="utf-8") == "\ufeffid,total\no2,1480.00\no5,1196.00\n"
 
 
+def test_csv_has_the_rows_beyond_the_display_limit(page: Page, cluster: Cluster) -> None:
+    visit(page, cluster.url(), "query")
+    run(page, "1 to 12000")
+    with page.expect_download() as download:
+        button(page, "CSV").click()
+    assert download.value.path().read_text(encoding="utf-8-sig").split() == [str(n) for n in range(1, 12001)]
+
+
+def test_namespace_declarations_are_not_columns(page: Page, cluster: Cluster) -> None:
+    visit(page, cluster.url(), "query")
+    run(page, '<a xmlns="urn:a" xmlns:b="urn:b" xmlnsx="1"><b:id>7</b:id></a>')
+    tab(page, "Table").click()
+    expect(results(page).get_by_role("columnheader")).to_have_text(["#", "@xmlnsx", "b:id"])
+
+
 def test_a_result_appears_as_text_tree_table_plan_and_profile(page: Page, cluster: Cluster) -> None:
     visit(page, cluster.url(), "query")
     run(page, LARGE_ORDERS)

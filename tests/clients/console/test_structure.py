@@ -57,6 +57,27 @@ def test_paths_are_filtered_and_values_stay_text(page: Page, cluster: Cluster, c
     expect(structure).to_contain_text("~ marks an estimate")
 
 
+def test_recursive_prose_is_described_by_name(page: Page, cluster: Cluster, container: str) -> None:
+    def nested(depth: int) -> str:
+        return "".join(f"<{name}>{nested(depth - 1)}</{name}>" for name in ("sec", "list", "p")) if depth else ""
+
+    put(page, cluster.url(), container, "a.xml", f"<article><title>On Emma</title>{nested(5)}</article>")
+    structure = open_structure(page, cluster, container)
+    expect(structure).to_contain_text("5 names on 365 paths in 1 document")
+    expect(structure.locator(".path-step")).to_have_text(["article", "title", "sec", "list", "p"])
+    expect(structure.locator(".path-parents")).to_contain_text(["and 1 more"] * 3)
+
+    structure.get_by_label("View").select_option("By path")
+    structure.get_by_label("Below the path").fill("/article/p/p/p/p")
+    page.keyboard.press("Enter")
+    expect(structure.locator(".path-step")).to_have_text(["p", "sec", "list", "p"])
+
+    open_structure(page, cluster, container).get_by_role("link", name="On Emma").click()
+    expect(editor(page)).to_contain_text('[.//title = "On Emma"]')
+    page.keyboard.press("ControlOrMeta+Enter")
+    expect(items(page)).to_have_count(1)
+
+
 def test_completions_follow_the_path(page: Page, cluster: Cluster, systems: str) -> None:
     visit(page, cluster.url(), "query")
     for typed, offered in [

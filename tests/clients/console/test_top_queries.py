@@ -1,5 +1,7 @@
 """The Top queries screen."""
 
+import re
+
 from playwright.sync_api import Page, expect
 
 from console.actions import HOSTILE, HOSTILE_SHOWN, button, editor, region, visit
@@ -22,6 +24,11 @@ def test_shapes_are_ranked_and_open_in_the_editor(page: Page) -> None:
         expect(page.get_by_role("dialog").locator("dt:text-is('Calls') + dd")).to_have_text("3")
         button(page, "Open in the editor").click()
         expect(editor(page)).to_contain_text("? + ?")
+
+        prolog = "declare variable $a := 1; declare variable $b := 2;"
+        page.request.post(f"{cluster.url()}/v1/query", data={"query": f"{prolog} $a * $b"})
+        visit(page, cluster.url(), "top-queries")
+        expect(shapes.filter(has_text="declare")).to_have_text(f"$a * $b (: {re.sub('[12]', '?', prolog)} :)")
 
 
 def test_what_other_users_have_written_stays_text(page: Page, cluster: Cluster) -> None:

@@ -1,4 +1,4 @@
-// The Structure tab: the paths of a container with their counts and values, each of which links to a query.
+// The Structure tab: the paths or element names of a container with their counts and values, which link to queries.
 
 import { debounce, fill, h, Latest } from "../shared/dom.js";
 import { clip, number, plural, visible } from "../shared/format.js";
@@ -14,6 +14,7 @@ import {
   loading,
   numeric,
   secondary,
+  select,
   table,
 } from "../shared/widgets.js";
 
@@ -28,6 +29,7 @@ const COLUMNS = [
   "Values",
 ];
 const VALUE_CHARACTERS = 28;
+const PARENTS_SHOWN = 3;
 const FILTER_DELAY_MS = 150;
 
 /** An XQuery string literal. @param {string} text */
@@ -48,6 +50,8 @@ class Links {
     this.prolog = needed.map(([prefix, uri]) => `declare namespace ${prefix} = ${literal(uri)};\n`).join("");
     this.collection = `collection(${literal(container)})`;
     this.path = path;
+    /** The same from the context of a document. */
+    this.relative = path.startsWith("//") ? `.${path}` : path.slice(1);
     this.isAttribute = attribute;
     /** A predicate that leaves out the objects and arrays at this path. */
     this.scalars = types.object || types.array ? "[text()]" : "";
@@ -64,7 +68,7 @@ class Links {
 
   /** @param {string} condition It follows the path. */
   documents(condition) {
-    return this.#first(`${this.collection}[${this.path.slice(1)}${condition}]`);
+    return this.#first(`${this.collection}[${this.relative}${condition}]`);
   }
 
   /** @param {string} type @param {Bucket} bucket */
@@ -121,6 +125,15 @@ function valuesCell(path, links) {
   );
 }
 
+/** In the view by name, a row is listed below only one of its parents. @param {PathDescription} path */
+function parentsNote({ parents = [] }) {
+  if (parents.length < 2) return undefined;
+  const names = parents.map(({ value }) => visible(value));
+  const rest = names.length - PARENTS_SHOWN;
+  const text = `in ${names.slice(0, PARENTS_SHOWN).join(", ")}${rest > 0 ? ` and ${number(rest)} more` : ""}`;
+  return h("small", { class: "path-parents", title: names.join(", ") }, text);
+}
+
 /** @param {Description} description @param {PathDescription} path @param {boolean} isIndented */
 function row(description, path, isIndented) {
   const links = new Links(description, path);
@@ -133,7 +146,7 @@ function row(description, path, isIndented) {
     badge(types.length > 1 ? `${type} ${number(count)}` : type, type === "empty" ? "warn" : "neutral")
   );
   return [
-    step,
+    h("span", "", step, parentsNote(path)),
     number(path.count),
     figure(path, "documents", path.documents),
     least === most ? number(least) : `${number(least)}–${number(most)}`,
@@ -149,6 +162,15 @@ export class StructurePane {
     "aria-label": "Filter paths",
     oninput: debounce(FILTER_DELAY_MS, () => this.#render(STRUCTURE_ROWS)),
   });
+  #below = input({
+    type: "search",
+    placeholder: "Below, such as /a/b",
+    "aria-label": "Below the path",
+    onchange: () => this.#load(),
+  });
+  #view = select([["paths", "By path"], ["names", "By name"]], "paths");
+  /** Until the user chooses a view, the server does. */
+  #hasChosenView = false;
   #summary = h("small");
   #body = h("div", "structure-body");
   #latest = new Latest();
@@ -163,9 +185,14 @@ export class StructurePane {
     this.element = h(
       "section",
       { class: "card structure", "aria-label": "Structure" },
-      h("div", "row structure-head", h("div", "grow", this.#filter), this.#summary, refresh),
+      h("div", "row structure-head", h("div", "grow", this.#filter), this.#below, this.#view, this.#summary, refresh),
       this.#body,
     );
+    this.#view.ariaLabel = "View";
+    this.#view.addEventListener("change", () => {
+      this.#hasChosenView = true;
+      this.#load();
+    });
     this.#load();
   }
 
@@ -181,9 +208,15 @@ export class StructurePane {
     fill(this.#body, loading());
     try {
       this.#description = await describe(this.container, {
-        parameters: { prefix: this.folder, timeout: "5m" },
+        parameters: {
+          prefix: this.folder,
+          path: this.#below.value.trim() || undefined,
+          view: this.#hasChosenView ? this.#view.value : "auto",
+          timeout: "5m",
+        },
         signal,
       });
+      this.#view.value = this.#description.view;
       this.#render(STRUCTURE_ROWS);
     } catch (error) {
       if (!signal.aborted) fill(this.#body, errorNotice(error, button("Try again", () => this.#load())));
@@ -194,14 +227,19 @@ export class StructurePane {
   #render(rows) {
     const description = this.#description;
     if (!description) return;
-    const { documents, paths, namespaces } = description;
+    const { documents, paths, namespaces, view, pathCount } = description;
     const hasEstimates = paths.some(({ estimated }) => estimated.length > 0);
     const note = hasEstimates ? "; ~ marks an estimate" : "";
-    fill(this.#summary, `${plural(paths.length, "path")} in ${plural(documents, "document")}${note}`);
+    const names = view === "names" ? `${plural(paths.filter(({ attribute }) => !attribute).length, "name")} on ` : "";
+    fill(this.#summary, `${names}${plural(pathCount, "path")} in ${plural(documents, "document")}${note}`);
     const wanted = this.#filter.value.trim().toLowerCase();
     const found = paths.filter(({ path }) => path.toLowerCase().includes(wanted));
     if (found.length === 0) {
-      const advice = paths.length > 0 ? "No path contains this text." : "There are no XML or JSON documents here.";
+      const advice = paths.length > 0
+        ? "No path contains this text."
+        : this.#below.value.trim()
+        ? "No document has an element on this path."
+        : "There are no XML or JSON documents here.";
       return fill(this.#body, emptyState("search", "No paths", advice));
     }
     const prefixes = Object.entries(namespaces).map(([prefix, uri]) =>

@@ -73,7 +73,13 @@ export class Execution {
   /** Runs the query again, because only the server knows the values behind the serialized items. */
   async csv() {
     const response = await request("POST", "/v1/query", {
-      json: { ...this.query, consistency: this.query.consistency ?? "strong" },
+      // The limit applies only to what is displayed.
+      json: {
+        ...this.query,
+        limit: undefined,
+        maxResults: Number.MAX_SAFE_INTEGER,
+        consistency: this.query.consistency ?? "strong",
+      },
       parameters: this.parameters,
       headers: { Accept: "text/csv" },
     });

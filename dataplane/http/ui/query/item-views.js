@@ -81,9 +81,10 @@ export function treeView(items) {
   return list;
 }
 
-/** @param {Outline} node @returns {Outline[]} */
+/** Namespace declarations are not data. @param {Outline} node @returns {Outline[]} */
 function members(node) {
-  return node.children.length > 0 ? node.children : [node];
+  const children = node.children.filter(({ kind, name }) => kind !== "attribute" || !/^@xmlns(:|$)/.test(name));
+  return children.length > 0 ? children : [node];
 }
 
 /** Attributes, children and members become columns. Repeated children share a cell. @param {Item} item */

@@ -134,7 +134,7 @@ export class Results {
   #csv = button("CSV", async () => this.#execution && download("result.csv", await this.#execution.csv()), {
     icon: "download",
     kind: "quiet",
-    title: "Run the query again and download its result as CSV",
+    title: "Run the query again and download its whole result as CSV",
   });
   #exports = h(
     "div",

@@ -59,8 +59,11 @@ const FIGURES = [
   { title: "Last seen", text: (shape) => `${duration(shape.idleMs)} ago` },
 ];
 
-/** A prolog is much the same in every query, and would hide what sets them apart. */
-const NAMESPACE_DECLARATIONS = /^(?:xquery version [^;]*; ?|declare (?:default \w+ )?namespace[^;]*; ?)+/;
+/** A prolog is much the same in every query, and would hide what sets them apart. @param {string} shape */
+function bodyFirst(shape) {
+  const end = shape.lastIndexOf(";") + 1;
+  return end > 0 && end < shape.length ? `${shape.slice(end).trimStart()} (: ${shape.slice(0, end)} :)` : shape;
+}
 
 /** @param {ShapeStatistics} statistics */
 function showDetails(statistics) {
@@ -104,7 +107,7 @@ function shapeTable(shapes, order) {
       "button",
       { type: "button", "data-shape": index },
       endpoint && badge("endpoint"),
-      h("code", "", visible(endpoint || shape.replace(NAMESPACE_DECLARATIONS, "… "))),
+      h("code", "", visible(endpoint || bodyFirst(shape))),
       advice && badge("advice", "info"),
     );
   return table(
