@@ -45,7 +45,7 @@ pub(crate) use survey::survey;
 
 use crate::context::StaticContext;
 use crate::functions::collation;
-use phoenixmldb_xdm::error::{Error, Result, fail};
+use phoenixmldb_xdm::error::{Error, Result};
 use phoenixmldb_xdm::{QName, Str};
 use plan::SharedCollation;
 use scope::Scopes;
@@ -129,17 +129,12 @@ impl Compiler {
 
     /// Finds a collation by its URI, which may be relative to the base URI. Error: `code`.
     fn collation(&self, uri: &str, code: &'static str) -> Result<SharedCollation> {
-        let uri = self.context.collation_uri(uri);
-        let known = collation::find(uri).or_else(|| {
-            let base = self.context.base_uri.as_deref()?;
-            collation::find(&crate::functions::uri::resolve(uri, Some(base))?)
-        });
-        known.ok_or_else(|| fail(code, format!("unknown collation {uri}")))
+        collation::find(self.context.collation_uri(uri), self.context.base_uri.as_deref(), code)
     }
 
     /// The default collation. Its declaration has been checked.
     fn default_collation(&self) -> SharedCollation {
-        collation::find(self.context.collation_uri(&self.context.default_collation)).flatten()
+        self.collation(&self.context.default_collation, "XQST0038").ok().flatten()
     }
 
     fn context(&self) -> Arc<StaticContext> {

@@ -135,8 +135,11 @@ pub(crate) fn compile_program(text: &str, options: &Options, resolver: &dyn Reso
 
 fn compile_modules(text: &str, options: &Options, resolver: &dyn Resolver) -> Result<Program> {
     if let Some(uri) = &options.default_collation
-        && collation::find(StaticContext::new(options).collation_uri(uri)).is_none()
+        && let Err(error) = collation::find(StaticContext::new(options).collation_uri(uri), None, "XQST0038")
     {
+        if uri.starts_with(collation::UCA) {
+            return Err(error);
+        }
         let example = "http://www.w3.org/2013/collation/UCA?lang=de";
         return Err(fail(
             "XQST0038",

@@ -39,9 +39,7 @@ pub(crate) fn build_context(module: &Module, options: &Options) -> Result<(Stati
             D::DefaultCollation(uri) => {
                 let base = context.base_uri.clone();
                 let resolved = crate::functions::uri::resolve(uri, base.as_deref()).unwrap_or_else(|| uri.to_string());
-                if collation::find(context.collation_uri(&resolved)).is_none() {
-                    return Err(at(fail("XQST0038", format!("unknown collation {uri}"))));
-                }
+                collation::find(context.collation_uri(&resolved), None, "XQST0038").map_err(at)?;
                 context.default_collation = Str::from(resolved);
             }
             D::BaseUri(uri) => {

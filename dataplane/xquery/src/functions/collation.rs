@@ -8,7 +8,7 @@ use icu_collator::options::{AlternateHandling, CaseLevel, CollatorOptions, MaxVa
 use icu_collator::preferences::CollationCaseFirst;
 use icu_collator::{Collator, CollatorBorrowed, CollatorPreferences};
 use phoenixmldb_xdm::atomic::compare::{self, Comparison};
-use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::error::{Result, fail, quoted};
 use phoenixmldb_xdm::{QueryBudget, Str};
 use std::cmp::Ordering;
 use std::fmt;
@@ -19,11 +19,9 @@ pub(crate) const CODEPOINT: &str = "http://www.w3.org/2005/xpath-functions/colla
 const ASCII: &str = "http://www.w3.org/2005/xpath-functions/collation/html-ascii-case-insensitive";
 pub(crate) const UCA: &str = "http://www.w3.org/2013/collation/UCA";
 
-/// Finds a collation by its absolute URI, for the evaluator. `None` when the URI is not known, `Some(None)` for
-/// codepoints.
-#[must_use]
-pub(crate) fn find(uri: &str) -> Option<Option<Arc<dyn compare::Collation>>> {
-    Collation::named(uri, None).ok().map(Collation::shared)
+/// Finds a collation for the evaluator; `None` stands for codepoints. Error: one with this `code`.
+pub(crate) fn find(uri: &str, base: Option<&str>, code: &'static str) -> Result<Option<Arc<dyn compare::Collation>>> {
+    Collation::named(uri, base).map(Collation::shared).map_err(|error| fail(code, error.message))
 }
 
 /// Bytes that are compared in one step of work.
@@ -199,21 +197,23 @@ pub(super) fn comparison(ctx: &CallContext<'_>, name: Option<Str>) -> Result<Com
 }
 
 /// Reads the parameters of a UCA collation, which semicolons separate (§5.3.4). Unsupported ones, such as `reorder`,
-/// are ignored unless `fallback=no` asks for an error.
+/// are ignored unless `fallback=no` asks for an error. An unknown language is an error unless `fallback=yes` is given,
+/// because the order of another language looks right at first.
 fn uca(parameters: &str) -> Result<Collation> {
     let mut options = CollatorOptions::default();
     let mut preferences = CollatorPreferences::default();
-    let mut with_fallback = true;
+    let mut with_fallback = None;
     let bad = |key: &str, value: &str| fail("FOCH0002", format!("collation parameter {key}={value} is not supported"));
     let mut refused = None;
+    let mut unknown_language = None;
     for parameter in parameters.split(';').filter(|parameter| !parameter.is_empty()) {
         let (key, value) = parameter.split_once('=').unwrap_or((parameter, ""));
         match (key, value) {
-            ("fallback", "yes") => with_fallback = true,
-            ("fallback", "no") => with_fallback = false,
-            ("lang", language) => match language.parse::<icu_locale_core::Locale>() {
-                Ok(locale) => preferences.extend(CollatorPreferences::from(&locale)),
-                Err(_) => refused = Some(bad(key, value)),
+            ("fallback", "yes") => with_fallback = Some(true),
+            ("fallback", "no") => with_fallback = Some(false),
+            ("lang", language) if !language.is_empty() => match super::locale::read(language) {
+                Some(locale) => preferences.extend(CollatorPreferences::from(&locale)),
+                None => unknown_language = Some(language),
             },
             ("strength", "primary" | "1") => options.strength = Some(Strength::Primary),
             ("strength", "secondary" | "2") => options.strength = Some(Strength::Secondary),
@@ -237,8 +237,12 @@ fn uca(parameters: &str) -> Result<Collation> {
             (key, value) => refused = Some(bad(key, value)),
         }
     }
+    if let Some(language) = unknown_language.filter(|_| with_fallback != Some(true)) {
+        let advice = "use a tag such as sv or de-AT, and separate parameters with semicolons";
+        return Err(fail("FOCH0002", format!("unknown language {} in a collation; {advice}", quoted(language))));
+    }
     match refused {
-        Some(error) if !with_fallback => Err(error),
+        Some(error) if with_fallback == Some(false) => Err(error),
         _ => {
             let collator = Collator::try_new(preferences, options);
             let collator = collator.map_err(|error| fail("FOCH0002", error.to_string()))?;
@@ -281,6 +285,21 @@ mod tests {
         assert!(primary.search(&"x".repeat(10_000), "abc", &short).is_err());
         let exact = Collation::named(CODEPOINT, None).unwrap();
         assert_ne!(exact.compare("a", "A"), Ordering::Equal);
+    }
+
+    #[test]
+    fn a_language_is_used_or_refused() {
+        let order =
+            |language: &str| Collation::named(&format!("{UCA}?lang={language}"), None).map(|it| it.compare("ä", "z"));
+        for swedish in ["sv", "sv-SE", "sv_SE", "sv_SE.UTF-8", "SV", "swe"] {
+            assert_eq!(order(swedish).unwrap(), Ordering::Greater, "{swedish}");
+        }
+        for other in ["de", "de-u-co-phonebk", "la", "grc", "und", "", "xx;fallback=yes"] {
+            assert_eq!(order(other).unwrap(), Ordering::Less, "{other}");
+        }
+        for unknown in ["swedish", "xx", "dk", "sv SE", "sv&strength=1"] {
+            assert!(order(unknown).unwrap_err().message.contains(unknown), "{unknown}");
+        }
     }
 
     #[test]

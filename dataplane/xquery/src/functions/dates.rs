@@ -198,7 +198,8 @@ fn formatted(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence>
     }
     let has_date = !matches!(value, Atomic::Time(_));
     let has_time = !matches!(value, Atomic::Date(_));
-    let shown = args.text(4)?.map(|place| at_place(place.trim(), &moment, has_date, &ctx.dynamic().current));
+    let place = args.text(4)?.filter(|place| !place.trim().is_empty());
+    let shown = place.map(|place| at_place(place.trim(), &moment, has_date, &ctx.dynamic().current)).transpose()?;
     let (moment, zone_name) = shown.map_or((moment, None), |shown| (shown.moment, shown.zone_name));
     let second = moment.nanos / NANOS;
     let small = |value: i64| u32::try_from(value).unwrap_or(0);

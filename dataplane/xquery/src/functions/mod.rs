@@ -25,6 +25,7 @@ mod host;
 mod json;
 pub(crate) mod json_updates;
 pub mod limits;
+mod locale;
 mod lookup;
 mod maps;
 pub(crate) mod matching;

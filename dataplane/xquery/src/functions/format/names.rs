@@ -17,7 +17,7 @@ pub(crate) struct Names(Locale);
 impl Names {
     /// For a tag such as `de` or `de-AT`. `None` if the language is not known.
     pub(crate) fn of(language: &str) -> Option<Self> {
-        let given = icu_locale_core::Locale::try_from_str(&language.trim().replace('_', "-")).ok()?.id;
+        let given = crate::functions::locale::read(language)?.id;
         let with_region = |mut id: LanguageIdentifier| {
             LocaleExpander::new_common().maximize(&mut id);
             // The locales have no name for Norwegian as a whole.

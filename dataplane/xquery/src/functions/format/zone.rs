@@ -11,6 +11,7 @@
 use jiff::Timestamp;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use phoenixmldb_xdm::atomic::Moment;
+use phoenixmldb_xdm::error::{Result, fail, quoted};
 use std::sync::LazyLock;
 
 /// A value as it is shown at a place.
@@ -24,29 +25,29 @@ pub(crate) struct Shown {
 static ZONES: LazyLock<TimeZoneDatabase> = LazyLock::new(TimeZoneDatabase::bundled);
 
 /// Converts a value to the time of a place. A time of day without a date (`has_date` is false) uses standard time, by
-/// the rules at `now`. Values without a time zone and values at unknown places stay as they are.
-pub(crate) fn at_place(place: &str, moment: &Moment, has_date: bool, now: &Moment) -> Shown {
+/// the rules at `now`. Values without a time zone stay as they are.
+///
+/// Error: FOFD1340 for an unknown place. The specification would ignore it, and so show a plausible but wrong time.
+pub(crate) fn at_place(place: &str, moment: &Moment, has_date: bool, now: &Moment) -> Result<Shown> {
     let stays = Shown { moment: *moment, zone_name: None };
-    let (Some(offset), Some(now)) = (moment.zone, timestamp(now)) else { return stays };
-    let when = if has_date {
-        let Some(at) = timestamp(moment) else { return stays };
-        When::At(at)
-    } else {
-        When::Standard { now }
-    };
+    let when =
+        if has_date { timestamp(moment).map(When::At) } else { timestamp(now).map(|now| When::Standard { now }) };
+    let zoned = moment.zone.zip(when);
     if let Some(zones) = zones_of_country(place) {
+        let Some((offset, when)) = zoned else { return Ok(stays) };
         let mut named = zones.filter_map(|zone| ZONES.get(zone).ok()).map(|zone| of_zone(&zone, when));
         let local = named.find(|(minutes, name)| *minutes == offset && name.is_some()).and_then(|(_, name)| name);
         let anywhere =
             || NAMED_ALL_YEAR.iter().find(|(minutes, _)| *minutes == offset).map(|(_, name)| (*name).to_owned());
-        return Shown { zone_name: local.or_else(anywhere), ..stays };
+        return Ok(Shown { zone_name: local.or_else(anywhere), ..stays });
     }
-    let Ok(zone) = ZONES.get(place) else { return stays };
+    let Some(zone) = ZONES.get(place).ok().filter(|zone| !zone.is_unknown()) else {
+        let advice = "use an IANA time zone such as Europe/Berlin, or a two-letter country code";
+        return Err(fail("FOFD1340", format!("unknown time zone {}; {advice}", quoted(place))));
+    };
+    let Some((_, when)) = zoned else { return Ok(stays) };
     let (minutes, zone_name) = of_zone(&zone, when);
-    match moment.adjusted(Some(minutes)) {
-        Some(moment) => Shown { moment, zone_name },
-        None => stays,
-    }
+    Ok(moment.adjusted(Some(minutes)).map_or(stays, |moment| Shown { moment, zone_name }))
 }
 
 /// The time for which a zone's offset is wanted.
@@ -153,7 +154,7 @@ mod tests {
         let now = Moment { year: 2024, month: 7, zone: Some(0), ..Moment::DEFAULT };
         let kind = if text.contains('T') { MomentKind::DateTime } else { MomentKind::Time };
         let moment = Moment::parse(kind, text).unwrap();
-        let shown = at_place(place, &moment, kind == MomentKind::DateTime, &now);
+        let shown = at_place(place, &moment, kind == MomentKind::DateTime, &now).unwrap();
         (shown.moment.nanos / 3_600_000_000_000, shown.zone_name)
     }
 
@@ -171,9 +172,21 @@ mod tests {
         check("us", "2018-01-01T12:00:00+05:30", 12, Some("IST"));
         check("us", "2018-01-01T12:00:00+13:00", 12, None);
         check("gb", "2018-07-01T12:00:00+01:00", 12, Some("BST"));
-        check("Nowhere/Else", "2018-01-01T12:00:00Z", 12, None);
+        check("europe/berlin", "2018-01-01T12:00:00Z", 13, Some("CET"));
+        check("UTC", "2018-01-01T12:00:00+02:00", 10, Some("UTC"));
         check("America/New_York", "2018-01-01T12:00:00", 12, None);
         check("America/New_York", "20000-01-01T12:00:00Z", 12, None);
+    }
+
+    #[test]
+    fn an_unknown_place_is_an_error_whatever_the_value() {
+        for place in ["Europe/Berln", "Berlin", "CEST", "+02:00", "Etc/Unknown"] {
+            for zone in [Some(0), None] {
+                let moment = Moment { zone, ..Moment::DEFAULT };
+                let error = at_place(place, &moment, true, &moment).err().unwrap();
+                assert!(error.message.contains(place), "{error}");
+            }
+        }
     }
 
     #[test]

@@ -67,7 +67,13 @@ impl Transformer<'_> {
             let by_language = (lang.is_some() || case.is_some()).then(|| {
                 let case =
                     case.map(|case| format!(";caseFirst={}", case.trim_end_matches("-first"))).unwrap_or_default();
-                format!("{}?lang={}{case}", crate::functions::collation::UCA, lang.as_deref().unwrap_or("en")).into()
+                // XSLT demands a fallback for a language that is not supported.
+                format!(
+                    "{}?fallback=yes;lang={}{case}",
+                    crate::functions::collation::UCA,
+                    lang.as_deref().unwrap_or("en")
+                )
+                .into()
             });
             orders.push(Order {
                 is_descending: order.is_some_and(|order| order == "descending"),
