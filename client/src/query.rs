@@ -13,10 +13,11 @@ use futures::future::BoxFuture;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::v1::query_service_client::QueryServiceClient;
 use phoenixmldb_proto::v1::{
-    Consistency, DescribeContainerRequest, DescribeContainerResponse, ExecuteRequest, ExecuteResponse, ExplainRequest,
-    KillQueryRequest, ListQueriesRequest, ListQueriesResponse, ListQueryStatisticsRequest, ListQueryStatisticsResponse,
-    QueryOptions, QueryOrder, QuerySummary, ResultItem, Variable,
+    Consistency, DescribeContainerRequest, DescribeContainerResponse, DescriptionView, ExecuteRequest, ExecuteResponse,
+    ExplainRequest, KillQueryRequest, ListQueriesRequest, ListQueriesResponse, ListQueryStatisticsRequest,
+    ListQueryStatisticsResponse, QueryOptions, QueryOrder, QuerySummary, ResultItem, Variable,
 };
+use phoenixmldb_types::generation::COMPLETE_UPGRADE;
 use tokio::time::Instant;
 use tonic::Streaming;
 
@@ -267,12 +268,32 @@ impl Client {
         container: &str,
         prefix: &str,
     ) -> Result<DescribeContainerResponse, ClientError> {
-        let message = DescribeContainerRequest { container: container.to_owned(), prefix: prefix.to_owned() };
+        let (container, prefix) = (container.to_owned(), prefix.to_owned());
+        self.describe_container_with(DescribeContainerRequest { container, prefix, ..Default::default() }).await
+    }
+
+    /// As [`Client::describe_container`], for a subtree or by element name.
+    ///
+    /// Errors: `UNSUPPORTED` if the request has a path or the view `NAMES`, and the node runs release 0.6.0.
+    pub async fn describe_container_with(
+        &self,
+        message: DescribeContainerRequest,
+    ) -> Result<DescribeContainerResponse, ClientError> {
         let call = |channel| {
             let request = self.request(message.clone());
             async move { Ok(queries(channel).describe_container(request).await?.into_inner()) }
         };
-        self.run(None, call).await
+        let description = self.run(None, call).await?;
+        let has_options = !message.path.is_empty() || message.view() == DescriptionView::Names;
+        if has_options && description.view() == DescriptionView::Unspecified {
+            let error = PublicError::new(Code::Unsupported, "the node cannot describe a subtree, or by element name");
+            return Err(ClientError::Refused {
+                error: Box::new(error.help(COMPLETE_UPGRADE)),
+                node: String::new(),
+                attempts: 0,
+            });
+        }
+        Ok(description)
     }
 
     /// Cancels a running query on all shards, given its ID from [`Client::list_queries`]. The query's client receives

@@ -4,7 +4,9 @@ use crate::changes::changes_client;
 use crate::documents::PutOptions;
 use crate::{Client, ClientError};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::v1::{ChangeKind, Consistency, DocumentInfo, ListVersionsRequest, ListVersionsResponse};
+use phoenixmldb_proto::v1::{
+    ChangeKind, Consistency, DocumentInfo, GetDocumentResponse, ListVersionsRequest, ListVersionsResponse,
+};
 use phoenixmldb_types::Code;
 
 /// The result of [`Client::revert`].
@@ -47,16 +49,7 @@ impl Client {
         let page = self.list_versions(container, name, None, 0).await?;
         let current = page.versions.first().filter(|newest| newest.kind() == ChangeKind::Put);
         let if_version = Some(current.map_or(0, |current| current.version));
-        // If no replaced version matches `to`, the read returns the current one or explains why there is none.
-        let Some(at) = self.last_visible(container, name, to, page).await?.or(to) else {
-            let message = format!("no earlier version of {container}/{name} is retained");
-            // Naming a period here could shorten a longer history, which removes versions.
-            let help =
-                format!("check the name, and the retained history: phoenixmldb-cluster container info {container}");
-            let error = Box::new(PublicError::new(Code::DocumentNotFound, message).help(help));
-            return Err(ClientError::Refused { error, node: String::new(), attempts: 0 });
-        };
-        let earlier = Box::pin(self.get_document_at(container, name, at, Consistency::Strong)).await?;
+        let earlier = self.read_listed(container, name, to, page).await?;
         let info = earlier.document.unwrap_or_default();
         // Without a value, the put would keep the current metadata.
         let metadata = Some(earlier.metadata.unwrap_or_default().values);
@@ -67,6 +60,37 @@ impl Client {
             Box::pin(self.put_binary(container, name, &info.media_type, earlier.content, options)).await?
         };
         Ok(Reverted { restored_version: info.version, document: stored.document.unwrap_or_default() })
+    }
+
+    /// Reads the version that [`Client::revert`] would restore, with the same errors.
+    pub async fn get_version(
+        &self,
+        container: &str,
+        name: &str,
+        at: Option<u64>,
+    ) -> Result<GetDocumentResponse, ClientError> {
+        let page = self.list_versions(container, name, None, 0).await?;
+        self.read_listed(container, name, at, page).await
+    }
+
+    /// `page` is the first page of the document's versions.
+    async fn read_listed(
+        &self,
+        container: &str,
+        name: &str,
+        to: Option<u64>,
+        page: ListVersionsResponse,
+    ) -> Result<GetDocumentResponse, ClientError> {
+        // If no replaced version matches `to`, the read returns the current one or explains why there is none.
+        let Some(at) = self.last_visible(container, name, to, page).await?.or(to) else {
+            let message = format!("no earlier version of {container}/{name} is retained");
+            // Naming a period here could shorten a longer history, which removes versions.
+            let help =
+                format!("check the name, and the retained history: phoenixmldb-cluster container info {container}");
+            let error = Box::new(PublicError::new(Code::DocumentNotFound, message).help(help));
+            return Err(ClientError::Refused { error, node: String::new(), attempts: 0 });
+        };
+        Box::pin(self.get_document_at(container, name, at, Consistency::Strong)).await
     }
 
     /// The last timestamp at which the version to restore was current. Its own timestamp may precede the retained history,

@@ -1,6 +1,6 @@
 //! The description of a container as the HTTP API and the CLI write it.
 
-use crate::v1::{DescribeContainerResponse, HistogramBucket, PathDescription, ValueCount, ValueRange};
+use crate::v1::{DescribeContainerResponse, DescriptionView, HistogramBucket, PathDescription, ValueCount, ValueRange};
 use serde_json::{Map, Value, json};
 
 fn counts(all: &[ValueCount]) -> Value {
@@ -38,7 +38,25 @@ fn path(path: &PathDescription) -> Value {
     if let Some(found) = &path.range {
         view["range"] = range(found);
     }
+    // Every name has a parent, and no path has.
+    if !path.parents.is_empty() {
+        view["parents"] = counts(&path.parents);
+        view["children"] = counts(&path.children);
+    }
     view
+}
+
+impl DescriptionView {
+    /// Reads `paths`, `names` or `auto`.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        match text {
+            "paths" => Some(Self::Paths),
+            "names" => Some(Self::Names),
+            "auto" => Some(Self::Auto),
+            _ => None,
+        }
+    }
 }
 
 impl DescribeContainerResponse {
@@ -50,6 +68,9 @@ impl DescribeContainerResponse {
             "documents": self.documents,
             "readTimestamp": self.read_timestamp.to_string(),
             "namespaces": self.namespaces,
+            "view": if self.view() == DescriptionView::Names { "names" } else { "paths" },
+            // Releases up to 0.6.0 do not send it.
+            "pathCount": if self.view() == DescriptionView::Names { self.path_count } else { self.paths.len() as u64 },
         });
         // The macro would copy them.
         view["paths"] = self.paths.iter().map(path).collect();

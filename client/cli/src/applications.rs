@@ -15,7 +15,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// Longest search for the shortest diff of one file. After that, the diff is correct but longer.
-const DIFF_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const DIFF_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether the node may not know `ApplicationService`. A secured node demands `admin` for a call that it does not know.
 pub(crate) fn may_lack_service(error: &ClientError) -> bool {

@@ -58,8 +58,9 @@ pub const COMMANDS: &[Row] = &[
     row::<ls::Ls>("ls", &["ListContainers", "ListDocuments"]),
     row::<watch::Watch>("watch", &["ListChanges"]),
     row::<history::History>("history", &["ListVersions"]),
+    row::<diff::Diff>("diff", &["ListVersions", "GetDocument"]),
     row::<revert::Revert>("revert", &["ListVersions", "GetDocument", "PutDocument"]),
-    row::<import::Import>("import", &["PutDocument"]),
+    row::<import::Import>("import", &["CreateDocuments", "PutDocument"]),
     row::<export::Export>("export", &["ListContainers", "ListDocuments", "GetDocuments", "GetDocument"]),
     row::<backup::Backup>(
         "backup",
@@ -158,6 +159,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
             "rm",
             "metadata",
             "history",
+            "diff",
             "revert",
             "watch",
             "import",

@@ -18,8 +18,10 @@ fn tell(out: &Out, warning: &str, help: &str) {
 /// The steps that select what an index contains.
 fn steps(path: &IndexPath) -> Option<String> {
     let IndexPath::Nodes { is_rooted, parents, node } = path else { return None };
-    let test = |name: &KeyName| {
-        if name.uri.is_empty() { format!("*:{}", name.local) } else { name.to_string().replace('&', "&amp;") }
+    let test = |name: &KeyName| match name.uri.as_str() {
+        _ if name.is_any_root() => "*".to_owned(),
+        "" => format!("*:{}", name.local),
+        _ => name.to_string().replace('&', "&amp;"),
     };
     let last = format!("{}{}", if node.is_attribute { "@" } else { "" }, test(&node.name));
     let all = Vec::from_iter(parents.iter().map(test).chain([last]));
@@ -67,6 +69,7 @@ mod tests {
         let steps_of = |text| steps(&IndexPath::parse(text).unwrap());
         assert_eq!(steps_of("item/@sku").unwrap(), "//*:item/@*:sku");
         assert_eq!(steps_of("/Q{urn:a?b&c}order").unwrap(), "/Q{urn:a?b&amp;c}order");
+        assert_eq!(steps_of("/*/id").unwrap(), "/*/*:id");
         assert_eq!(steps_of("metadata(status)"), None);
     }
 }

@@ -50,6 +50,14 @@ impl Command {
             | Self::UpdateContainer { at: Some(_), .. }
             | Self::UndeleteContainer { .. }
             | Self::PurgeContainers { .. } => In(13),
+            Self::CreateContainer { shard_key_path: Some(path), .. } if path.has_wildcards() => {
+                With(Feature::WildcardSteps)
+            }
+            Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. }
+                if definition.has_wildcards() =>
+            {
+                With(Feature::WildcardSteps)
+            }
             Self::CreateContainer { placement, .. } if !placement.is_default() => With(Feature::Placement),
             Self::BeginSplit { cuts, .. } if !cuts.is_empty() => With(Feature::Placement),
             Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. }

@@ -5,7 +5,9 @@ use crate::segment::Segment;
 use crate::values::ValueKind;
 use fixedbitset::FixedBitSet;
 use phoenixmldb_structure::{Content, Path, Repetition, Structure};
-use std::collections::BTreeMap;
+use phoenixmldb_xdm::QName;
+use phoenixmldb_xdm::types::NameTest;
+use std::collections::{BTreeMap, HashMap};
 
 /// Stands for the document of a row that is not summarized.
 const OMITTED: u32 = u32::MAX;
@@ -15,6 +17,34 @@ struct Rows {
     path: u32,
     documents: Vec<u32>,
     contents: Vec<Content>,
+}
+
+/// What the walk over the paths of a segment keeps.
+struct Walk<'a> {
+    /// The steps to the only elements that are summarized, apart from their ancestors and descendants.
+    within: &'a [NameTest],
+    /// The documents that have each element name.
+    documents: HashMap<QName, FixedBitSet>,
+}
+
+/// A row of a child: the twin and the row of its parent, its position in its document, and its place among the summarized children.
+type Occurrence = (usize, u32, u32, usize);
+
+/// Counts in which order the names of the children first occur in each parent.
+fn add_order(children: &mut [Path], mut occurrences: Vec<Occurrence>) {
+    // The stable sort merges the runs that the children have added.
+    occurrences.sort_by_key(|(twin, parent, position, _)| (*twin, *parent, *position));
+    let mut last_parents = vec![None; children.len()];
+    for siblings in occurrences.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1)) {
+        let mut previous = None;
+        for &(twin, parent, _, child) in siblings {
+            if last_parents[child].replace((twin, parent)) != Some((twin, parent))
+                && let Some(sibling) = previous.replace(children[child].name_hash())
+            {
+                children[child].add_predecessor(sibling);
+            }
+        }
+    }
 }
 
 /// A repetition, with the documents that it has counted.
@@ -46,21 +76,24 @@ impl Segment<'_> {
         Some(documents)
     }
 
-    /// The summary of some documents. `None` if a part of the segment is unreadable, or a value is unknown.
-    pub fn structure(&self, documents: &[u32]) -> Option<Structure> {
+    /// The summary of some documents, along the path `within` and below it. `None` if a part of the segment is unreadable, or a value
+    /// is unknown.
+    pub fn structure(&self, documents: &[u32], within: &[NameTest]) -> Option<Structure> {
         let all = self.documents();
         let mut rows = Rows { path: ROOT, documents: vec![OMITTED; all], contents: vec![Content::Elements; all] };
         documents.iter().for_each(|document| rows.documents[*document as usize] = *document);
-        let root = self.summarize(&mut [rows])?;
-        self.damage().is_none().then(|| Structure::new(root))
+        let mut walk = Walk { within, documents: HashMap::new() };
+        let root = self.summarize(&mut [rows], 0, &mut walk)?;
+        let counts = walk.documents.iter().map(|(name, documents)| (name, documents.count_ones(..) as u64));
+        self.damage().is_none().then(|| Structure::new(root, counts))
     }
 
     /// `twins` are the paths that differ only in prefixes.
-    fn summarize(&self, twins: &mut [Rows]) -> Option<Path> {
+    fn summarize(&self, twins: &mut [Rows], depth: usize, walk: &mut Walk<'_>) -> Option<Path> {
         let mut summary = Path::new(&self.path(twins[0].path).name);
         // A child element overrides the content that an attribute has declared.
         for are_attributes in [true, false] {
-            self.add_children(&mut summary, twins, are_attributes)?;
+            self.add_children(&mut summary, twins, are_attributes, depth, walk)?;
         }
         for rows in twins.iter().filter(|rows| rows.documents.iter().any(|document| *document != OMITTED)) {
             summary.offer_prefix(&self.path(rows.path).name.prefix);
@@ -69,7 +102,14 @@ impl Segment<'_> {
         Some(summary)
     }
 
-    fn add_children(&self, summary: &mut Path, twins: &mut [Rows], are_attributes: bool) -> Option<()> {
+    fn add_children(
+        &self,
+        summary: &mut Path,
+        twins: &mut [Rows],
+        are_attributes: bool,
+        depth: usize,
+        walk: &mut Walk<'_>,
+    ) -> Option<()> {
         let mut by_name: BTreeMap<_, Vec<(usize, u32)>> = BTreeMap::new();
         for (twin, rows) in twins.iter().enumerate() {
             for &child in
@@ -84,14 +124,27 @@ impl Segment<'_> {
         }
         let mut totals = Vec::from_iter(twins.iter().map(|rows| vec![0_usize; rows.documents.len()]));
         let mut children = Vec::new();
+        let mut occurrences = Vec::new();
         for members in by_name.values() {
+            let name = &self.path(members[0].1).name;
+            // The others still tell what their parents contain.
+            let is_wanted = are_attributes || walk.within.get(depth).is_none_or(|step| step.accepts(name));
             let mut spread = Spread::new(self.documents());
             let mut below = Vec::new();
             for siblings in members.chunk_by(|one, other| one.0 == other.0) {
                 let twin = siblings[0].0;
                 let mut parents = Vec::new();
                 for (_, child) in siblings {
-                    below.push(self.rows_below(&mut twins[twin], *child, &mut parents)?);
+                    let known = parents.len();
+                    let rows = self.rows_below(&mut twins[twin], *child, &mut parents)?;
+                    if is_wanted && by_name.len() > 1 && parents.len() > known {
+                        let positions = self.positions(*child)?.iter().zip(&rows.documents);
+                        let positions = positions.filter(|(_, document)| **document != OMITTED);
+                        let found = parents[known..].iter().zip(positions);
+                        occurrences
+                            .extend(found.map(|(parent, (position, _))| (twin, *parent, *position, children.len())));
+                    }
+                    below.push(rows);
                 }
                 parents.sort_unstable();
                 for run in parents.chunk_by(u32::eq) {
@@ -99,12 +152,16 @@ impl Segment<'_> {
                     totals[twin][run[0] as usize] += run.len();
                 }
             }
-            if spread.repetition.documents > 0 {
-                let mut child = self.summarize(&mut below)?;
+            if is_wanted && spread.repetition.documents > 0 {
+                if !are_attributes && depth + 1 >= walk.within.len() {
+                    walk.documents.entry(name.clone()).or_default().union_with(&spread.documents);
+                }
+                let mut child = self.summarize(&mut below, depth + 1, walk)?;
                 child.repetition = spread.repetition;
                 children.push(child);
             }
         }
+        add_order(&mut children, occurrences);
         let mut any = Spread::new(self.documents());
         for (rows, totals) in twins.iter().zip(totals) {
             let parents = rows.documents.iter().zip(totals).filter(|(_, nodes)| *nodes > 0);

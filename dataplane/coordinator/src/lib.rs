@@ -84,7 +84,7 @@ pub use query::batch::{ItemBatch, ItemRun};
 pub use query::bulk::job::BulkRequest;
 pub use query::bulk::run::{BulkLimits, BulkProgress, BulkState};
 pub use query::bulk::start::PreparedBulkUpdate;
-pub use query::describe::DescribeRequest;
+pub use query::describe::{DescribeRequest, DescribeView, Described};
 pub use query::hints::finding::Hint;
 pub use query::request::{Explanation, QueryRequest, ResultPart, Summary};
 pub use query::variables::Value;

@@ -4,7 +4,7 @@ use crate::fixture_test::{Replica, request};
 use phoenixmldb_columns::limits::PATHS_MAX;
 use phoenixmldb_protocol::transport::{FragmentRequest, Output};
 use phoenixmldb_structure::{Description, Structure};
-use phoenixmldb_xdm::Atomic;
+use phoenixmldb_xdm::{Atomic, QName};
 use std::collections::BTreeMap;
 
 const DOCUMENTS: usize = 240;
@@ -27,14 +27,19 @@ fn document(number: usize) -> String {
 /// The description of the documents with a prefix, and how many of them were read.
 fn describe(replica: &Replica, folder: &str, at: u64) -> (Description, u64) {
     let request = FragmentRequest { folder: folder.to_owned(), ..request("$D", Output::Structure) };
-    let parts = replica.parts(&request, at).unwrap();
+    let (structure, read) = summarize(replica, &request, at);
+    (structure.describe(&BTreeMap::new()), read)
+}
+
+fn summarize(replica: &Replica, request: &FragmentRequest, at: u64) -> (Structure, u64) {
+    let parts = replica.parts(request, at).unwrap();
     let mut bytes = Vec::new();
     for value in parts.iter().flat_map(|part| &part.values) {
         let Atomic::Base64Binary(piece) = value else { panic!("{value:?}") };
         bytes.extend_from_slice(piece);
     }
     let read = parts.last().unwrap().summary.as_ref().unwrap().documents;
-    (Structure::from_bytes(&bytes).unwrap().describe(&BTreeMap::new()), read)
+    (Structure::from_bytes(&bytes).unwrap(), read)
 }
 
 fn with_and_without_columns(count: usize, text: impl Fn(usize) -> String) -> [Replica; 2] {
@@ -65,6 +70,20 @@ fn columns_describe_a_snapshot_as_its_documents_do() {
 }
 
 #[test]
+fn columns_describe_names_and_subtrees_as_the_documents_do() {
+    let replicas = with_and_without_columns(DOCUMENTS, document);
+    for (path, steps, documents_with_l) in [("", 0, 80), ("/*/Q{urn:a}p", 2, 20)] {
+        let variables = vec![(QName::local("path"), vec![Atomic::string(path)])];
+        let request = FragmentRequest { variables, ..request("$D", Output::Structure) };
+        let [by_columns, by_documents] = replicas.each_ref().map(|replica| summarize(replica, &request, replica.now));
+        assert_eq!(by_columns.1, 0);
+        let names = by_columns.0.describe_names(&BTreeMap::new(), steps);
+        assert_eq!(names, by_documents.0.describe_names(&BTreeMap::new(), steps));
+        assert_eq!(names.paths.iter().find(|name| name.path == "//l").unwrap().documents, documents_with_l);
+    }
+}
+
+#[test]
 fn objects_with_more_keys_than_columns_are_counted_exactly() {
     let keys = PATHS_MAX / 8;
     let text = |number: usize| {
@@ -77,10 +96,10 @@ fn objects_with_more_keys_than_columns_are_counted_exactly() {
         let all = 12 * keys as u64;
         let expected = [
             ("/map", 12, "object"),
+            ("/map/id", 12, "integer"),
             ("/map/by", 12, "object"),
             ("/map/by/*", all, "object"),
             ("/map/by/*/n", all, "integer"),
-            ("/map/id", 12, "integer"),
         ];
         assert_eq!(counts, expected);
     }

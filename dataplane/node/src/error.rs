@@ -99,6 +99,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         }
         CoordinatorError::KeyPath(error) => public.with("position", error.at),
         CoordinatorError::ShardKeyMissing { container, document, path, .. }
+        | CoordinatorError::ShardKeyNamespace { container, document, path, .. }
         | CoordinatorError::ShardKeyAmbiguous { container, document, path, .. }
         | CoordinatorError::ShardKeyComposite { container, document, path } => {
             public.with("container", container).with("document", document).with("path", path)

@@ -32,6 +32,9 @@ pub enum CoordinatorError {
         /// The element or attribute is there, but without text.
         empty: bool,
     },
+    /// The path would match if it named another namespace for one of its steps.
+    #[error("{container}/{document} has no value at the shard key path {path} of its container: {mismatch}")]
+    ShardKeyNamespace { container: String, document: String, path: String, mismatch: String },
     #[error("{container}/{document} has {found} values at the shard key path {path} of its container")]
     ShardKeyAmbiguous { container: String, document: String, path: String, found: u64 },
     #[error("{container}/{document} has an array or an object at the shard key path {path} of its container")]
@@ -446,7 +449,7 @@ impl CoordinatorError {
             Self::BulkUpdate { .. } | Self::InvalidSchema { .. } => Code::InvalidArgument,
             Self::SchemaViolation { .. } | Self::UnfitForIndex { .. } => Code::SchemaViolation,
             Self::UniqueViolation(_) => Code::UniqueViolation,
-            Self::ShardKeyMissing { .. } => Code::ShardKeyMissing,
+            Self::ShardKeyMissing { .. } | Self::ShardKeyNamespace { .. } => Code::ShardKeyMissing,
             Self::ShardKeyAmbiguous { .. } | Self::ShardKeyComposite { .. } => Code::ShardKeyAmbiguous,
             Self::Unconfirmed { .. } => Code::Refused,
             Self::Malformed { .. } => Code::MalformedDocument,
@@ -542,6 +545,10 @@ impl CoordinatorError {
                 return format!(
                     "add a value at {path}, or use a container without that shard key path: container info {container}"
                 );
+            }
+            Self::ShardKeyNamespace { .. } => {
+                "correct the document, or create a container whose shard key path names that namespace: with a prefix of the \
+                 container, as Q{uri}name, or as *:name for any namespace"
             }
             Self::ShardKeyAmbiguous { path, .. } => {
                 return format!("keep exactly one value at {path}: it determines the document's shard");

@@ -168,7 +168,7 @@ pub enum Output {
     /// Only a summary with the access path and the expected number of documents. Nothing is evaluated or cached.
     Estimate,
     /// The encoded summary of the paths of all documents, in pieces that are binary values. The fragment is not evaluated.
-    /// Requires `Feature::Structures`.
+    /// Requires `Feature::Structures`. The only variable, if any, is a `SubtreePath`, which requires `Feature::Subtrees`.
     Structure,
 }
 

@@ -2,9 +2,10 @@
 
 use crate::frequent::Ranking;
 use crate::limits::PATH_BYTES_MAX;
-use crate::paths::{Path, Structure};
+use crate::order::{Sibling, in_document_order};
+use crate::paths::{Annex, Path, Structure};
 use crate::prefixes::Prefixes;
-use crate::values::ValueRange;
+use crate::values::{ValueRange, Values};
 use std::collections::BTreeMap;
 
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -12,11 +13,12 @@ pub struct Description {
     pub documents: u64,
     /// The namespaces of the prefixes in the paths.
     pub namespaces: BTreeMap<String, String>,
-    /// Each is followed by its attributes and then by its child elements, sorted by name.
+    /// Each is followed by its attributes and then by its child elements, in document order.
     pub paths: Vec<PathDescription>,
 }
 
 #[derive(Clone, PartialEq, Debug, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct PathDescription {
     pub path: String,
     /// The local name, or `*`.
@@ -26,6 +28,8 @@ pub struct PathDescription {
     /// 1 for a root element.
     pub depth: u32,
     pub count: u64,
+    /// Only by name: the nodes of some omitted paths are missing from all figures.
+    pub has_estimated_count: bool,
     pub documents: u64,
     /// `documents` is an upper bound: a document may have been counted for several of the names in a wildcard above.
     pub has_estimated_documents: bool,
@@ -39,6 +43,36 @@ pub struct PathDescription {
     pub names: Option<Ranking>,
     /// Paths below this one are omitted.
     pub is_truncated: bool,
+    /// Its times have several offsets from UTC, so their order as text is not that of their instants.
+    pub has_mixed_offsets: bool,
+    /// Only by name: how many of the nodes have a parent of each name, the most frequent first.
+    pub parents: Vec<(String, u64)>,
+    /// Only by name: the number of child elements of each name, in document order.
+    pub children: Vec<(String, u64)>,
+}
+
+impl PathDescription {
+    /// What follows from the name and the values alone.
+    pub(crate) fn of_values(local: &str, uri: &str, values: &Values, annex: &Annex) -> Self {
+        Self {
+            name: if local.is_empty() { "*" } else { local }.to_owned(),
+            namespace: uri.to_owned(),
+            count: values.count(),
+            types: values.types(),
+            long_values: values.long,
+            values: values.ranking(),
+            range: values.range(),
+            has_mixed_offsets: annex.offsets.is_some_and(|(least, most)| least != most),
+            ..Self::default()
+        }
+    }
+}
+
+impl Description {
+    /// Removes the ancestors of the elements that are `steps` deep, and the attributes of these ancestors.
+    pub fn remove_above(&mut self, steps: usize) {
+        self.paths.retain(|path| path.depth as usize >= steps + usize::from(path.is_attribute));
+    }
 }
 
 struct Lister<'a> {
@@ -52,33 +86,31 @@ impl Lister<'_> {
         let mut has_omitted = false;
         for (family, is_attribute) in [(&parent.attributes, true), (&parent.elements, false)] {
             has_omitted |= family.paths.is_empty() && family.any.parents > 0;
-            let mut children = Vec::from_iter(&family.paths);
-            children.sort_by_key(|child| (&child.local, &child.uri));
+            let children = in_document_order(family.paths.iter().map(|child| Sibling {
+                item: child,
+                local: &child.local,
+                uri: &child.uri,
+                parents: child.repetition.parents,
+                predecessors: &child.annex.predecessors,
+            }));
             for child in children {
-                let path = format!("{}/{}", above.path, self.prefixes.step(child, is_attribute));
+                let step = self.prefixes.step(&child.local, &child.uri, &child.prefix, is_attribute);
+                let path = format!("{}/{step}", above.path);
                 if path.len() > PATH_BYTES_MAX {
                     has_omitted = true;
                     continue;
                 }
-                let count = child.values.count();
-                let repetition = if family.names.is_some() { family.any } else { child.repetition };
+                let repetition = family.repetition_of(child);
                 let described = PathDescription {
                     path,
-                    name: if family.names.is_some() { "*".to_owned() } else { child.local.clone() },
-                    namespace: child.uri.clone(),
                     is_attribute,
                     depth: above.depth + 1,
-                    count,
                     documents: repetition.documents.min(above.documents),
                     has_estimated_documents: above.has_estimated_documents || above.names.is_some(),
                     min_per_parent: if repetition.parents < above.count { 0 } else { repetition.least },
                     max_per_parent: repetition.most,
-                    types: child.values.types(),
-                    long_values: child.values.long,
-                    values: child.values.ranking(),
-                    range: child.values.range(),
-                    names: family.names.as_ref().map(|names| names.ranking(count)),
-                    is_truncated: false,
+                    names: family.names.as_ref().map(|names| names.ranking(child.values.count())),
+                    ..PathDescription::of_values(&child.local, &child.uri, &child.values, &child.annex)
                 };
                 let place = self.paths.len();
                 self.paths.push(PathDescription::default());

@@ -9,8 +9,10 @@
 //! |---|---|
 //! | `paths` | the tree of paths, and the wildcards and cuts that bound it |
 //! | `values`, `frequent`, `histogram` | what is known about the values of one path |
+//! | `order` | the document order of siblings |
+//! | `vocabulary` | the same figures by element name, which takes what is cut from the tree |
 //! | `collector` | adds documents from their events |
-//! | `description`, `prefixes` | the list of paths that users see |
+//! | `description`, `name_list`, `prefixes` | the lists of paths and of names that users see |
 //!
 //! A figure that a description does not call an estimate is exact, in whatever order summaries were merged. This crate is pure.
 
@@ -22,9 +24,12 @@ mod description;
 mod frequent;
 mod histogram;
 pub mod limits;
+mod name_list;
+mod order;
 mod paths;
 mod prefixes;
 mod values;
+mod vocabulary;
 
 #[cfg(test)]
 mod structure_test;
@@ -33,5 +38,6 @@ pub use collector::Collector;
 pub use description::{Description, PathDescription};
 pub use frequent::Ranking;
 pub use histogram::Bucket;
+pub use order::NameHash;
 pub use paths::{Path, Repetition, Structure};
 pub use values::{Content, ValueRange};

@@ -7,8 +7,21 @@ pub const PATHS_MAX: usize = 8_000;
 /// and become one wildcard.
 pub const NAMES_MAX: usize = 256;
 
-/// What [`NAMES_MAX`] is lowered to before deep paths are omitted, in names: few vocabularies allow more in one place.
+/// What [`NAMES_MAX`] is lowered to before deep paths of JSON documents are omitted, in names: few records have more members.
 pub const NAMES_MIN: usize = 64;
+
+/// Element names, and pairs of an element and an attribute or child, that are kept of the omitted paths, in entries: each costs as
+/// much as a path.
+pub const OMITTED_ENTRIES_MAX: usize = 8_000;
+
+/// Element names whose documents are counted, in names: the largest vocabularies have some hundred.
+pub const COUNTED_NAMES_MAX: usize = 4_000;
+
+/// Siblings that are known to precede a path, in names: an element rarely follows more optional ones.
+pub const PREDECESSORS_MAX: usize = 32;
+
+/// Paths above which a description by name is preferred, in paths: more do not fit on a few screens.
+pub const READABLE_PATHS_MAX: usize = 300;
 
 /// Deepest path, in levels: summaries are merged and encoded recursively.
 pub const DEPTH_MAX: usize = 64;

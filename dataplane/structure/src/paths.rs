@@ -1,10 +1,13 @@
 //! The tree of paths. Siblings with too many names become one wildcard, and a tree with too many paths loses its deepest ones.
 //!
-//! The serde layout of these types, and of their fields, is what shards send. A change needs a new `Feature`.
+//! The serde layout of these types, and of their fields, is what shards send. A change needs a new `Feature`. Release 0.6.0 ignores
+//! the bytes that follow a summary, so the fields that it lacks are skipped there and appended.
 
 use crate::frequent::Frequent;
 use crate::limits::{DEPTH_MAX, NAME_BYTES_MAX, NAMES_MAX, NAMES_MIN, PATHS_MAX, VALUE_BYTES_MAX};
+use crate::order::{NameHash, Predecessors};
 use crate::values::{Content, Values};
+use crate::vocabulary::{DocumentCounts, Vocabulary};
 use phoenixmldb_xdm::QName;
 use serde::{Deserialize, Serialize};
 
@@ -34,13 +37,33 @@ impl Repetition {
     }
 
     #[inline]
-    fn merge(&mut self, other: Self) {
+    pub(crate) fn merge(&mut self, other: Self) {
         if other.parents > 0 {
             self.least = if self.parents == 0 { other.least } else { self.least.min(other.least) };
         }
         self.most = self.most.max(other.most);
         self.parents += other.parents;
         self.documents += other.documents;
+    }
+}
+
+/// The figures of a path that are appended to the encoded tree.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Annex {
+    pub(crate) predecessors: Predecessors,
+    /// The least and the greatest offset from UTC of its times, in minutes.
+    pub(crate) offsets: Option<(i16, i16)>,
+}
+
+impl Annex {
+    fn add_offset(&mut self, offset: i16) {
+        self.offsets =
+            Some(self.offsets.map_or((offset, offset), |(least, most)| (least.min(offset), most.max(offset))));
+    }
+
+    pub(crate) fn merge(&mut self, other: &Self) {
+        self.predecessors.merge(&other.predecessors);
+        other.offsets.into_iter().flat_map(<[i16; 2]>::from).for_each(|offset| self.add_offset(offset));
     }
 }
 
@@ -69,6 +92,17 @@ pub struct Path {
     /// How many nodes a collector has found in the open parent.
     #[serde(skip)]
     pub(crate) pending: u64,
+    /// The position of the first of these nodes among their siblings.
+    #[serde(skip)]
+    pub(crate) first: u64,
+    /// Where a collector counts the documents of its name.
+    #[serde(skip)]
+    pub(crate) counter: Option<usize>,
+    /// Only in a path that [`Self::new`] has made.
+    #[serde(skip)]
+    pub(crate) hash: NameHash,
+    #[serde(skip)]
+    pub(crate) annex: Annex,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -78,15 +112,24 @@ pub(crate) struct Bounds {
 }
 
 impl Bounds {
-    /// Calls `restrict`, which returns the number of paths, with ever tighter bounds until these are few enough.
-    pub(crate) fn tighten(&mut self, mut restrict: impl FnMut(Self) -> usize) {
+    /// Calls `restrict`, which returns the number of paths, with ever tighter bounds until these are few enough. In XML,
+    /// an element of prose can have a hundred different children, and a wildcard would lose their names. No path is deeper than `height`.
+    pub(crate) fn tighten(&mut self, has_json: bool, height: usize, mut restrict: impl FnMut(Self) -> usize) {
         while restrict(*self) > PATHS_MAX && self.depth > 1 {
-            if self.names > NAMES_MIN { self.names /= 2 } else { self.depth -= 1 }
+            if has_json && self.names > NAMES_MIN {
+                self.names /= 2
+            } else {
+                self.depth = self.depth.min(height).max(2) - 1
+            }
         }
     }
 }
 
 impl Family {
+    pub(crate) const fn repetition_of(&self, member: &Path) -> Repetition {
+        if self.names.is_some() { self.any } else { member.repetition }
+    }
+
     /// Removes the path of a node, or makes a new one. Call [`Self::put_back`] after counting the node.
     pub(crate) fn take(&mut self, name: &QName, created: &mut usize) -> Box<Path> {
         let place = if let Some(names) = &mut self.names {
@@ -125,6 +168,7 @@ impl Family {
             for part in [&mut path.local, &mut path.uri, &mut path.prefix] {
                 *part = String::new();
             }
+            path.counter = None;
         }
         match self.paths.iter_mut().find(|known| known.local == path.local && known.uri == path.uri) {
             Some(known) => known.merge(*path, names_max),
@@ -156,22 +200,44 @@ fn abridged(name: &str) -> &str {
     &name[..name.floor_char_boundary(VALUE_BYTES_MAX)]
 }
 
+pub(crate) fn offer_prefix(least: &mut String, prefix: &str) {
+    if !prefix.is_empty() && prefix.len() <= VALUE_BYTES_MAX && (least.is_empty() || prefix < least.as_str()) {
+        prefix.clone_into(least);
+    }
+}
+
 impl Path {
     #[must_use]
     pub fn new(name: &QName) -> Self {
-        Self { local: name.local.to_string(), uri: name.uri.to_string(), ..Self::default() }
+        Self {
+            local: name.local.to_string(),
+            uri: name.uri.to_string(),
+            hash: NameHash::of(&name.local, &name.uri),
+            ..Self::default()
+        }
+    }
+
+    #[must_use]
+    pub const fn name_hash(&self) -> NameHash {
+        self.hash
+    }
+
+    /// Counts a parent in which this name first occurs after that of a sibling, with no other new name in between.
+    pub fn add_predecessor(&mut self, sibling: NameHash) {
+        self.annex.predecessors.add(sibling, 1);
     }
 
     pub fn offer_prefix(&mut self, prefix: &str) {
-        let is_usable = !prefix.is_empty() && prefix.len() <= VALUE_BYTES_MAX && !self.local.is_empty();
-        if is_usable && (self.prefix.is_empty() || prefix < self.prefix.as_str()) {
-            prefix.clone_into(&mut self.prefix);
+        if !self.local.is_empty() {
+            offer_prefix(&mut self.prefix, prefix);
         }
     }
 
     /// Counts nodes that are alike. `text` is `None` if it is too long to be known.
     pub fn add_nodes(&mut self, content: Content, text: Option<&str>, count: u64) {
-        self.values.add(content, text, count);
+        if let Some(offset) = self.values.add(content, text, count) {
+            self.annex.add_offset(offset);
+        }
     }
 
     /// Sets the paths of the attributes or child elements. `any` is their repetition when their names are ignored.
@@ -181,7 +247,7 @@ impl Path {
         children.into_iter().for_each(|child| family.adopt(Box::new(child), NAMES_MAX));
     }
 
-    fn has_long_name(&self) -> bool {
+    pub(crate) fn has_long_name(&self) -> bool {
         self.local.len() + self.uri.len() > NAME_BYTES_MAX
     }
 
@@ -189,22 +255,52 @@ impl Path {
         self.offer_prefix(&other.prefix);
         self.repetition.merge(other.repetition);
         self.values.merge(other.values);
+        self.annex.merge(&other.annex);
         self.attributes.merge(other.attributes, names_max);
         self.elements.merge(other.elements, names_max);
     }
 
     /// Applies bounds to the paths below this one, and returns how many remain.
-    pub(crate) fn restrict(&mut self, depth: usize, bounds: Bounds) -> usize {
+    pub(crate) fn restrict(&mut self, depth: usize, bounds: Bounds, omitted: &mut Vocabulary) -> usize {
+        if depth >= bounds.depth {
+            self.cut(omitted);
+        }
+        self.restrict_children(depth, bounds, omitted)
+    }
+
+    /// The same, but it keeps its own children at any depth.
+    pub(crate) fn restrict_children(&mut self, depth: usize, bounds: Bounds, omitted: &mut Vocabulary) -> usize {
         let mut paths = 0;
         for family in [&mut self.attributes, &mut self.elements] {
-            if depth >= bounds.depth {
-                *family = Family { any: family.any, ..Family::default() };
-            } else if family.paths.len() > bounds.names {
+            if family.paths.len() > bounds.names {
                 family.collapse(bounds.names);
             }
-            paths += family.paths.iter_mut().map(|path| 1 + path.restrict(depth + 1, bounds)).sum::<usize>();
+            paths += family.paths.iter_mut().map(|path| 1 + path.restrict(depth + 1, bounds, omitted)).sum::<usize>();
         }
         paths
+    }
+
+    /// Moves everything below this path out of the tree.
+    pub(crate) fn cut(&mut self, omitted: &mut Vocabulary) {
+        if !(self.attributes.paths.is_empty() && self.elements.paths.is_empty()) {
+            let take = |family: &mut Family| std::mem::replace(family, Family { any: family.any, ..Family::default() });
+            let (attributes, elements) = (take(&mut self.attributes), take(&mut self.elements));
+            omitted.add_omitted(self, attributes, elements);
+        }
+    }
+
+    /// Visits this path and those below it, in the order of their encoding.
+    fn visit(&mut self, visit: &mut impl FnMut(&mut Self)) {
+        visit(self);
+        self.attributes.paths.iter_mut().chain(&mut self.elements.paths).for_each(|path| path.visit(visit));
+    }
+
+    fn height(&self) -> usize {
+        self.attributes.paths.iter().chain(&self.elements.paths).map(|path| path.height() + 1).max().unwrap_or(0)
+    }
+
+    fn is_cut(&self) -> bool {
+        [&self.attributes, &self.elements].iter().any(|family| family.paths.is_empty() && family.any.parents > 0)
     }
 }
 
@@ -214,25 +310,37 @@ pub struct Structure {
     /// The path of the document nodes.
     pub(crate) root: Path,
     pub(crate) bounds: Bounds,
+    /// What has been cut from the tree.
+    #[serde(skip)]
+    pub(crate) omitted: Vocabulary,
+    #[serde(skip)]
+    pub(crate) documents: DocumentCounts,
 }
+
+/// What follows the encoded tree: the annex of each path, and the skipped fields of the summary.
+type Appendix = (Vec<Annex>, Vocabulary, DocumentCounts);
 
 impl Default for Structure {
     fn default() -> Self {
-        Self::new(Path::default())
+        Self::new(Path::default(), [])
     }
 }
 
 impl Structure {
-    /// `root` is the path of the document nodes.
+    /// `root` is the path of the document nodes. `documents` has the number of documents for each element name.
     #[must_use]
-    pub fn new(root: Path) -> Self {
-        let mut structure = Self { root, bounds: Bounds { names: NAMES_MAX, depth: DEPTH_MAX } };
+    pub fn new<'a>(root: Path, documents: impl IntoIterator<Item = (&'a QName, u64)>) -> Self {
+        let bounds = Bounds { names: NAMES_MAX, depth: DEPTH_MAX };
+        let mut structure = Self { root, bounds, omitted: Vocabulary::default(), documents: DocumentCounts::default() };
+        let counts = documents.into_iter().map(|(name, count)| ((name.local.to_string(), name.uri.to_string()), count));
+        structure.documents.merge(DocumentCounts(Some(counts.collect())));
         structure.settle();
         structure
     }
 
     pub(crate) fn settle(&mut self) {
-        self.bounds.tighten(|bounds| self.root.restrict(0, bounds));
+        let has_json = self.root.elements.paths.iter().any(|root| root.values.has_json_containers());
+        self.bounds.tighten(has_json, self.root.height(), |bounds| self.root.restrict(0, bounds, &mut self.omitted));
     }
 
     /// Adds the summary of other documents.
@@ -240,17 +348,32 @@ impl Structure {
         self.bounds.names = self.bounds.names.min(other.bounds.names);
         self.bounds.depth = self.bounds.depth.min(other.bounds.depth);
         self.root.merge(other.root, self.bounds.names);
+        self.omitted.merge(other.omitted);
+        self.documents.merge(other.documents);
         self.settle();
     }
 
     #[must_use]
-    pub fn to_bytes(&self) -> Vec<u8> {
-        postcard::to_vec(self).expect("every collection of a summary has a length")
+    pub fn into_bytes(mut self) -> Vec<u8> {
+        let mut annexes = Vec::new();
+        self.root.visit(&mut |path| annexes.push(std::mem::take(&mut path.annex)));
+        let appendix = (annexes, &self.omitted, &self.documents);
+        postcard::to_vec(&(&self, appendix)).expect("every collection of a summary has a length")
     }
 
     /// `None` if the bytes are not those of a summary.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        postcard::from_bytes(bytes).ok()
+        let (mut structure, rest) = postcard::take_from_bytes::<Self>(bytes).ok()?;
+        // Release 0.6.0 appends nothing, and drops what it cuts.
+        if rest.is_empty() {
+            structure.documents = DocumentCounts(None);
+            structure.root.visit(&mut |path| structure.omitted.is_partial |= path.is_cut());
+            return Some(structure);
+        }
+        let (annexes, omitted, documents): Appendix = postcard::from_bytes(rest).ok()?;
+        let mut annexes = annexes.into_iter();
+        structure.root.visit(&mut |path| path.annex = annexes.next().unwrap_or_default());
+        Some(Self { omitted, documents, ..structure })
     }
 }

@@ -3,13 +3,17 @@
 use crate::limits::{COUNTED_VALUES_MAX, DEPTH_MAX, NAME_BYTES_MAX, NAMES_MAX, PATHS_MAX};
 use crate::{Collector, Description, PathDescription, Structure};
 use phoenixmldb_xdm::json::{is_json, parse_json_into};
+use phoenixmldb_xdm::types::NameTest;
 use phoenixmldb_xdm::{ParseOptions, parse_into};
 use proptest::prelude::*;
 use proptest::sample::select;
 use std::collections::{BTreeMap, BTreeSet};
 
 fn summary(documents: &[impl AsRef<str>]) -> Structure {
-    let mut collector = Collector::default();
+    collected(Collector::default(), documents)
+}
+
+fn collected(mut collector: Collector, documents: &[impl AsRef<str>]) -> Structure {
     for text in documents.iter().map(|text| text.as_ref().as_bytes()) {
         if is_json(text) {
             parse_json_into(text, &mut collector).unwrap();
@@ -17,17 +21,29 @@ fn summary(documents: &[impl AsRef<str>]) -> Structure {
             parse_into(text, &ParseOptions::default(), &mut collector).unwrap();
         }
     }
-    Structure::from_bytes(&collector.finish().to_bytes()).unwrap()
+    Structure::from_bytes(&collector.finish().into_bytes()).unwrap()
 }
 
 fn describe(documents: &[impl AsRef<str>]) -> Description {
     summary(documents).describe(&BTreeMap::new())
 }
 
-fn merged(parts: impl Iterator<Item = Structure>) -> Description {
+fn sum(parts: impl Iterator<Item = Structure>) -> Structure {
     let mut all = Structure::default();
     parts.for_each(|part| all.merge(part));
-    all.describe(&BTreeMap::new())
+    all
+}
+
+fn merged(parts: impl Iterator<Item = Structure>) -> Description {
+    sum(parts).describe(&BTreeMap::new())
+}
+
+fn by_name(structure: Structure) -> Description {
+    structure.describe_names(&BTreeMap::new(), 0)
+}
+
+fn listed(description: &Description) -> String {
+    Vec::from_iter(description.paths.iter().map(|path| path.path.as_str())).join(" ")
 }
 
 fn at<'a>(description: &'a Description, path: &str) -> &'a PathDescription {
@@ -207,8 +223,115 @@ fn a_document_of_any_shape_has_a_bounded_description() {
     assert_eq!((long.paths.len(), at(&long, "/a/*").max_per_parent), (2, 2));
 }
 
+/// Every nesting of five out of six names, which makes more paths than a summary has, in eight documents.
+fn prose() -> Vec<String> {
+    const INLINE: [&str; 6] = ["bold", "italic", "sup", "sub", "link", "math"];
+    let nested = |number: usize| {
+        let names = (0..5).map(|level| INLINE[number / 6_usize.pow(level) % 6]);
+        names.fold("<x k='1'>7</x>".to_owned(), |inner, name| format!("<{name}>{inner}</{name}>"))
+    };
+    let article = |part: usize| {
+        let paragraph = String::from_iter((part..6_usize.pow(5)).step_by(8).map(nested));
+        let rare = if part < 3 { "<rare/>" } else { "" };
+        let paragraph = paragraph.replacen("<x k='1'>7</x>", &format!("<x k='1'>7</x>{rare}"), 2);
+        format!("<article><title>T</title><p>{paragraph}</p><ack><title/></ack></article>")
+    };
+    (0..8).map(article).collect()
+}
+
+#[test]
+fn names_are_counted_exactly_although_their_paths_are_omitted() {
+    let texts = prose();
+    for size in [1, 3, 8] {
+        let structure = sum(texts.chunks(size).map(summary));
+        assert!(structure.describe(&BTreeMap::new()).paths.iter().all(|path| path.name != "rare"));
+        let names = by_name(structure);
+        assert!(listed(&names).starts_with("//article //title //p ") && listed(&names).ends_with(" //ack"));
+        assert_eq!(names.paths.len(), 13);
+        for element in names.paths.iter().filter(|path| !path.is_attribute) {
+            let tags =
+                |text: &String| [">", "/", " "].map(|end| text.matches(&format!("<{}{end}", element.name)).count());
+            let counts = Vec::from_iter(texts.iter().map(|text| tags(text).iter().sum::<usize>() as u64));
+            let having = counts.iter().filter(|count| **count > 0).count() as u64;
+            assert_eq!((element.count, element.documents), (counts.iter().sum(), having), "{}", element.name);
+            assert_eq!(element.parents.iter().map(|(_, count)| count).sum::<u64>(), element.count);
+            assert!(!(element.has_estimated_count || element.has_estimated_documents || element.is_truncated));
+        }
+        assert_eq!(at(&names, "//x").values.top, [("7".to_owned(), 7_776)]);
+        assert_eq!(at(&names, "//x/@k").count, 7_776);
+        assert_eq!(at(&names, "//title").parents, [("ack".to_owned(), 8), ("article".to_owned(), 8)]);
+        assert!(at(&names, "//bold").children.contains(&("x".to_owned(), 1_296)));
+    }
+    let deep = by_name(summary(&["<a>".repeat(200) + "<b c='1'/>" + &"</a>".repeat(200)]));
+    assert_eq!((listed(&deep).as_str(), at(&deep, "//a").count), ("//a //b //b/@c", 200));
+}
+
+#[test]
+fn many_children_of_prose_keep_their_names() {
+    let level = |inner: &str| String::from_iter((0..100).map(|name| format!("<e{name}>{inner}</e{name}>")));
+    let description = describe(&[format!("<p>{}</p>", level(&level("")))]);
+    assert_eq!((description.paths.len(), at(&description, "/p/e99").is_truncated), (101, true));
+}
+
+#[test]
+fn names_beyond_their_own_limit_are_marked_as_estimates() {
+    let level = |inner: &dyn Fn(usize) -> String| String::from_iter((0..100).map(inner));
+    let text = level(&|a| format!("<a{a}>{}</a{a}>", level(&|b| format!("<b{a}-{b}/>"))));
+    let names = by_name(summary(&[format!("<r>{text}</r>")]));
+    assert!(names.paths.len() == 101 && names.paths.iter().all(|path| path.has_estimated_count && path.is_truncated));
+}
+
+#[test]
+fn a_subtree_is_described_alone() {
+    let steps = vec![NameTest::Any, NameTest::Local("b".into())];
+    let texts = ["<r k='1'><c/><b i='1'><c>1</c></b></r>", "<s><b><b/></b><d><b/></d></s>", "<r><c/></r>"];
+    let structure = collected(Collector::within(steps), &texts);
+    let mut description = structure.describe(&BTreeMap::new());
+    description.remove_above(2);
+    assert_eq!(listed(&description), "/r/b /r/b/@i /r/b/c /s/b /s/b/b");
+    let names = structure.describe_names(&BTreeMap::new(), 2);
+    let figures = Vec::from_iter(names.paths.iter().map(|path| (path.path.as_str(), path.count, path.documents)));
+    assert_eq!(figures, [("//b", 3, 2), ("//b/@i", 1, 1), ("//c", 1, 1)]);
+    assert_eq!(names.paths[0].parents, ["b", "r", "s"].map(|parent| (parent.to_owned(), 1)));
+}
+
+#[test]
+fn optional_and_repeated_siblings_are_listed_in_document_order() {
+    let texts = ["<r z='' a=''><z/><y/><x/><m/></r>", "<r><m/><b/><c/><b/></r>", "<r><z/><a/></r>", "<r><c/><a/></r>"];
+    for size in [1, 4] {
+        let description = merged(texts.chunks(size).map(summary));
+        assert_eq!(listed(&description).replace("/r/", ""), "/r @z @a z y x m b c a");
+    }
+    let usual = "<r><title/><p/><fig/></r>";
+    assert_eq!(listed(&describe(&[usual, usual, "<r><title/><fig/><p/></r>"])), "/r /r/title /r/p /r/fig");
+}
+
+#[test]
+fn the_range_of_times_is_that_of_their_instants() {
+    let times =
+        ["2026-01-01T10:00:00+09:00", "2026-01-01T05:00:00Z", "2026-01-01T03:00:00-08:00", "2026-01-01T09:00:00"];
+    let texts = times.map(|time| format!("<t>{time}</t>"));
+    for size in [1, 2, 4] {
+        let path = merged(texts.chunks(size).map(summary)).paths.remove(0);
+        let range = path.range.unwrap();
+        assert_eq!((&*range.min, &*range.max, path.has_mixed_offsets), (times[0], times[2], true));
+    }
+    assert!(!describe(&[&texts[1], &texts[3]]).paths[0].has_mixed_offsets);
+}
+
+#[test]
+fn the_tree_alone_is_the_summary_of_the_previous_release() {
+    let structure = summary(&["<a>".repeat(70) + &"</a>".repeat(70)]);
+    let tree = postcard::to_vec(&structure).unwrap();
+    assert!(structure.into_bytes().starts_with(&tree));
+    let names = by_name(Structure::from_bytes(&tree).unwrap());
+    assert_eq!((names.paths[0].count, names.paths[0].has_estimated_count), (DEPTH_MAX as u64, true));
+}
+
 #[test]
 fn bytes_that_are_cut_off_are_rejected() {
-    let bytes = summary(&["<a b='1'>2</a>"]).to_bytes();
-    assert!((0..bytes.len()).all(|length| Structure::from_bytes(&bytes[..length]).is_none()));
+    let structure = summary(&["<a b='1'>2</a>"]);
+    let tree = postcard::to_vec(&structure).unwrap().len();
+    let bytes = structure.into_bytes();
+    assert!((0..bytes.len()).all(|length| Structure::from_bytes(&bytes[..length]).is_some() == (length == tree)));
 }

@@ -3,8 +3,9 @@
 use crate::frequent::{Frequent, Ranking};
 use crate::histogram::{Bucket, Histogram};
 use crate::limits::VALUE_BYTES_MAX;
-use phoenixmldb_xdm::atomic::parse_double;
-use phoenixmldb_xdm::{Atomic, AtomicType, QName};
+use phoenixmldb_xdm::QName;
+use phoenixmldb_xdm::atomic::dates::MomentKind;
+use phoenixmldb_xdm::atomic::{Moment, parse_double};
 use serde::{Deserialize, Serialize};
 use std::cmp::{Ordering, Reverse};
 
@@ -106,15 +107,15 @@ fn finite(text: &str) -> Option<f64> {
     may_be_number.then(|| parse_double(text))?.filter(|number| number.is_finite())
 }
 
-/// Recognizes only years of four digits, whose dates sort as text.
-fn date_or_string(text: &str) -> Type {
-    let [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, _, rest @ ..] = text.as_bytes() else { return Type::String };
-    let (found, target) =
-        if rest.starts_with(b"T") { (Type::DateTime, AtomicType::DateTime) } else { (Type::Date, AtomicType::Date) };
-    if Atomic::string(text).cast_as(target, &|_| None).is_ok() { found } else { Type::String }
+/// Recognizes only years of four digits, which the histogram takes from the text.
+fn moment_of(text: &str) -> Option<(Type, Moment)> {
+    let [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, _, rest @ ..] = text.as_bytes() else { return None };
+    let (found, kind) =
+        if rest.starts_with(b"T") { (Type::DateTime, MomentKind::DateTime) } else { (Type::Date, MomentKind::Date) };
+    Some((found, Moment::parse(kind, text.trim_ascii_end()).ok()?))
 }
 
-/// `text` is trimmed, and `None` if it is too long.
+/// `text` is trimmed, and `None` if it is too long. Dates are strings here.
 fn type_of(content: Content, text: Option<&str>) -> Type {
     match (content, text) {
         (Content::Elements, _) => Type::Elements,
@@ -127,22 +128,40 @@ fn type_of(content: Content, text: Option<&str>) -> Type {
         (Content::Untyped | Content::Number, Some(text)) if is_integer(text) => Type::Integer,
         (Content::Number, _) => Type::Number,
         (Content::Untyped, Some(text)) if finite(text).is_some() => Type::Number,
-        (Content::Untyped | Content::String, Some(text)) => date_or_string(text),
+        (Content::Untyped | Content::String, Some(_)) => Type::String,
     }
 }
 
-/// The least or the greatest value. `number` is 0 for values that sort as text.
+/// The least or the greatest value. `number` is 0 for dates and strings.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Extreme {
     number: f64,
     text: String,
+    /// Of a date, once it has been compared.
+    #[serde(skip)]
+    instant: Option<i128>,
 }
 
 /// Replaces an extreme by a value that lies on one `side` of it.
 fn extend(extreme: &mut Option<Extreme>, side: Ordering, number: f64, text: &str) {
     if extreme.as_ref().is_none_or(|known| number.total_cmp(&known.number).then_with(|| text.cmp(&known.text)) == side)
     {
-        *extreme = Some(Extreme { number, text: text.to_owned() });
+        *extreme = Some(Extreme { number, text: text.to_owned(), instant: None });
+    }
+}
+
+fn instant_of(text: &str) -> i128 {
+    moment_of(text).map_or(0, |(_, moment)| moment.instant(0))
+}
+
+/// The same for dates and times, whose offsets can give them another order than their text has.
+fn extend_dates(extreme: &mut Option<Extreme>, side: Ordering, instant: i128, text: &str) {
+    let is_beyond = |known: &mut Extreme| {
+        let known_instant = *known.instant.get_or_insert_with(|| instant_of(&known.text));
+        (instant, text).cmp(&(known_instant, &known.text)) == side
+    };
+    if extreme.as_mut().is_none_or(is_beyond) {
+        *extreme = Some(Extreme { number: 0.0, text: text.to_owned(), instant: Some(instant) });
     }
 }
 
@@ -162,9 +181,17 @@ impl Scale {
         extend(&mut self.max, Ordering::Greater, number, text);
     }
 
-    fn merge(&mut self, other: Self) {
+    fn add_date(&mut self, instant: i128, text: &str, count: u64) {
+        self.count += count;
+        extend_dates(&mut self.min, Ordering::Less, instant, text);
+        extend_dates(&mut self.max, Ordering::Greater, instant, text);
+    }
+
+    fn merge(&mut self, other: Self, has_dates: bool) {
         self.count += other.count;
-        other.min.into_iter().chain(other.max).for_each(|extreme| self.add(extreme.number, &extreme.text, 0));
+        for Extreme { number, text, .. } in other.min.into_iter().chain(other.max) {
+            if has_dates { self.add_date(instant_of(&text), &text, 0) } else { self.add(number, &text, 0) }
+        }
         self.histogram.merge(other.histogram);
     }
 }
@@ -193,17 +220,20 @@ pub(crate) struct Values {
 }
 
 impl Values {
-    pub(crate) fn add(&mut self, content: Content, text: Option<&str>, count: u64) {
+    /// Returns the offset from UTC, in minutes, if the value is a date and time.
+    pub(crate) fn add(&mut self, content: Content, text: Option<&str>, count: u64) -> Option<i16> {
         let text = text.filter(|text| content.has_text() && text.len() <= VALUE_BYTES_MAX);
         let trimmed = text.map(|text| if content == Content::Untyped { text.trim_ascii() } else { text });
         let found = type_of(content, trimmed);
+        let date = trimmed.filter(|_| found == Type::String).and_then(moment_of);
+        let found = date.map_or(found, |(found, _)| found);
         self.types[found as usize] += count;
         let Some((text, trimmed)) = text.zip(trimmed) else {
             self.long += if content.has_text() { count } else { 0 };
-            return;
+            return None;
         };
         match found {
-            Type::Elements | Type::Object | Type::Array | Type::Null | Type::Empty => return,
+            Type::Elements | Type::Object | Type::Array | Type::Null | Type::Empty => return None,
             Type::Boolean => {}
             Type::String => self.strings.add(0.0, trimmed, count),
             Type::Integer | Type::Number => {
@@ -213,13 +243,14 @@ impl Values {
                 }
             }
             Type::Date | Type::DateTime => {
-                self.dates.add(0.0, trimmed, count);
+                self.dates.add_date(date?.1.instant(0), trimmed, count);
                 self.dates.histogram.add(trimmed.get(..4).and_then(finite).unwrap_or(0.0), count);
             }
         }
         self.examined += count;
         // Not trimmed, so that a query that compares with the value finds as many nodes.
         self.frequent.add(text, count);
+        date.filter(|_| found == Type::DateTime).map(|(_, moment)| moment.zone.unwrap_or(0))
     }
 
     pub(crate) fn merge(&mut self, other: Self) {
@@ -227,13 +258,17 @@ impl Values {
         self.long += other.long;
         self.examined += other.examined;
         self.frequent.merge(other.frequent);
-        self.numbers.merge(other.numbers);
-        self.dates.merge(other.dates);
-        self.strings.merge(other.strings);
+        self.numbers.merge(other.numbers, false);
+        self.dates.merge(other.dates, true);
+        self.strings.merge(other.strings, false);
     }
 
     pub(crate) fn count(&self) -> u64 {
         self.types.iter().sum()
+    }
+
+    pub(crate) const fn has_json_containers(&self) -> bool {
+        self.types[Type::Object as usize] + self.types[Type::Array as usize] > 0
     }
 
     /// The most frequent first.

@@ -4,6 +4,7 @@
 
 use crate::syntax::ast::Span;
 use phoenixmldb_xdm::error::{Cause, ERROR_NAMESPACE, Error};
+use phoenixmldb_xdm::types::NameTest;
 use phoenixmldb_xdm::{QName, Str};
 use std::borrow::Cow;
 
@@ -17,21 +18,39 @@ pub(crate) const DOCUMENTS_REFERENCE: &str = "$Q{urn:phoenixmldb:fragment}docume
 pub(crate) const LIMIT_PLACEHOLDER: &str = "00000000000000000000";
 
 /// A path of child steps from the root of a document, which may end in an attribute.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Debug, Default)]
 pub struct KeyPath {
-    /// Names of the elements, starting with the root element.
-    pub elements: Vec<QName>,
-    /// The attribute of the last element.
-    pub attribute: Option<QName>,
+    /// The first step is that of the root element.
+    pub steps: Vec<NameTest>,
+    /// Whether the last step selects an attribute.
+    pub is_attribute: bool,
 }
 
 impl KeyPath {
     /// The path as a relative expression that needs no prolog.
     #[must_use]
     pub fn expression(&self) -> String {
-        let name = |name: &QName| format!("Q{{{}}}{}", name.uri.replace('&', "&amp;"), name.local);
-        let attribute = self.attribute.iter().map(|attribute| format!("@{}", name(attribute)));
-        Vec::from_iter(self.elements.iter().map(name).chain(attribute)).join("/")
+        let braced = |uri: &str| format!("Q{{{}}}", uri.replace('&', "&amp;"));
+        let mut steps = Vec::from_iter(self.steps.iter().map(|test| match test {
+            NameTest::Any => "*".to_owned(),
+            NameTest::Name(name) => format!("{}{}", braced(&name.uri), name.local),
+            NameTest::Namespace(uri) => format!("{}*", braced(uri)),
+            NameTest::Local(local) => format!("*:{local}"),
+        }));
+        if let Some(last) = steps.last_mut().filter(|_| self.is_attribute) {
+            last.insert(0, '@');
+        }
+        steps.join("/")
+    }
+
+    /// Whether every node that some steps from the root select is on this path.
+    #[must_use]
+    pub fn covers(&self, steps: &[NameTest], is_attribute: bool) -> bool {
+        let covers = |(own, other): (&NameTest, &NameTest)| match other {
+            NameTest::Name(name) => own.accepts(name),
+            NameTest::Any | NameTest::Namespace(_) | NameTest::Local(_) => *own == NameTest::Any || own == other,
+        };
+        (self.steps.len(), self.is_attribute) == (steps.len(), is_attribute) && self.steps.iter().zip(steps).all(covers)
     }
 }
 

@@ -25,7 +25,7 @@ pub struct ShardRequest {
 }
 
 /// An equality between the documents of a fragment and those of a collection.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct KeyJoin {
     /// The path in the fragment's documents; `None` if it is a more complex expression.
     pub own: Option<KeyPath>,

@@ -319,6 +319,15 @@ impl IndexDefinition {
         self.leading.iter().chain([self]).any(|part| part.has_every_depth || part.value_type == IndexType::LowerCase)
     }
 
+    /// Whether it needs [`Feature::WildcardSteps`](crate::Feature::WildcardSteps).
+    #[must_use]
+    pub fn has_wildcards(&self) -> bool {
+        self.leading.iter().chain([self]).flat_map(Self::paths).any(|path| match path {
+            IndexPath::Nodes { parents, .. } => parents.first().is_some_and(|root| root.is_any_root()),
+            IndexPath::Metadata(_) => false,
+        })
+    }
+
     /// The paths whose values make up an entry of its value directory, each as an index of its own. Untyped values are strings.
     #[must_use]
     pub fn directory_parts(&self) -> Vec<Self> {

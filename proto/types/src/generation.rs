@@ -108,4 +108,8 @@ features! {
     ExactConstraints: 15, "an index with lower-case() or a unique index with //";
     /// Value directories that the leaders of the shards build, that can be canceled, and that are removed as a range of keys.
     DirectoryBuilds: 15, "building or removing a value directory on each shard";
+    /// Shard key paths with `*` or `*:name`, and index paths that begin with `/*`.
+    WildcardSteps: 15, "a wildcard in the path of a shard key or an index";
+    /// Fragments that summarize only the elements at a path.
+    Subtrees: 15, "describing a path of a container";
 }

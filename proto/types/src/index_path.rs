@@ -4,6 +4,7 @@
 //!  total                 elements with this name, at any depth      @status             attributes with this name
 //!  line/price            elements price right inside elements line  /order/@id          from the root of the document on
 //!  metadata(status)      the value that is kept beside the document under this key
+//!  /*/id                 below the root element, whatever its name
 //! ```
 
 use crate::index::Index;
@@ -43,6 +44,10 @@ impl IndexPath {
         let is_rooted = relative.starts_with('/');
         let mut rest = relative.strip_prefix('/').unwrap_or(relative);
         let mut parents = Vec::new();
+        if let Some(inner) = rest.strip_prefix("*/").filter(|_| is_rooted) {
+            parents.push(KeyName::any_root());
+            rest = inner;
+        }
         while !rest.starts_with('@') {
             let (name, end) = step(rest, 0).map_err(|_| wrong())?;
             match rest[end..].strip_prefix('/') {
@@ -100,14 +105,35 @@ mod tests {
 
     #[test]
     fn a_path_is_written_as_it_is_read() {
-        for text in
-            ["total", "@status", "line/price", "/order/@id", "/order", "Q{urn:a/b}a/@Q{u}b", "metadata(billing:status)"]
-        {
+        for text in [
+            "total",
+            "@status",
+            "line/price",
+            "/order/@id",
+            "/order",
+            "/*/a/@b",
+            "Q{urn:a/b}a/@Q{u}b",
+            "metadata(billing:status)",
+        ] {
             assert_eq!(IndexPath::parse(text).unwrap().to_string(), text);
         }
         assert_eq!(IndexPath::parse("//line/price").unwrap().to_string(), "line/price");
         assert_eq!(IndexPath::parse("metadata('status')").unwrap().to_string(), "metadata(status)");
-        for text in ["", "/", "a/", "a//b", "@a/b", "a/*", "a[1]", "/@a/b", "metadata()", "metadata(dbxml:size)"] {
+        for text in [
+            "",
+            "/",
+            "a/",
+            "a//b",
+            "@a/b",
+            "a/*",
+            "/*",
+            "*/a",
+            "/a/*/b",
+            "a[1]",
+            "/@a/b",
+            "metadata()",
+            "metadata(dbxml:size)",
+        ] {
             assert!(IndexPath::parse(text).is_err(), "{text:?}");
         }
     }

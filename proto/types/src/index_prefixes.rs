@@ -1,4 +1,4 @@
-//! Namespace prefixes in the index definitions that users type. Stored definitions have none.
+//! Namespace prefixes in the index definitions and shard key paths that users type and see. Stored ones have none.
 
 use crate::key_path::is_name_part;
 use crate::name::NameError;
@@ -14,9 +14,24 @@ const PREDECLARED: [(&str, &str); 4] = [
 ];
 
 /// The XML name that a text begins with, and the rest.
-fn leading_name(text: &str) -> Option<(&str, &str)> {
+pub(crate) fn leading_name(text: &str) -> Option<(&str, &str)> {
     let end = text.find(|c| !is_name_part(c)).unwrap_or(text.len());
     text.starts_with(|c: char| c.is_alphabetic() || c == '_').then(|| text.split_at(end))
+}
+
+/// The namespace of a prefix in the name of an element or attribute.
+pub(crate) fn resolve<'a>(prefix: &str, is_attribute: bool, bound: &'a Namespaces) -> Option<&'a str> {
+    // These two namespaces have only attributes, so a path to an element in them would match nothing.
+    let is_possible = is_attribute || !matches!(prefix, "xml" | "xsi");
+    let predeclared = PREDECLARED.iter().find(|(known, _)| *known == prefix && is_possible);
+    bound.get(prefix).map(String::as_str).or(predeclared.map(|(_, uri)| *uri))
+}
+
+/// Spells a stored index definition or shard key path with the prefixes of its container, where it has one for a namespace.
+#[must_use]
+pub fn with_prefixes(stored: &str, bound: &Namespaces) -> String {
+    let prefixed = bound.iter().filter(|(prefix, _)| !prefix.is_empty());
+    prefixed.fold(stored.to_owned(), |text, (prefix, uri)| text.replace(&format!("Q{{{uri}}}"), &format!("{prefix}:")))
 }
 
 /// Whether the first colon of a definition is that of a prefixed name, rather than the end of the index's name.
@@ -37,11 +52,7 @@ pub(crate) fn expand(path: &str, definition: &str, bound: &Namespaces) -> Result
         if let Some((prefix, behind)) = leading_name(rest)
             && let Some((local, _)) = behind.strip_prefix(':').and_then(leading_name)
         {
-            let is_attribute = expanded.ends_with('@');
-            // These two namespaces have only attributes, so an index on an element in them would stay empty.
-            let is_possible = is_attribute || !matches!(prefix, "xml" | "xsi");
-            let predeclared = PREDECLARED.iter().find(|(known, _)| *known == prefix && is_possible);
-            let Some(uri) = bound.get(prefix).map(String::as_str).or(predeclared.map(|(_, uri)| *uri)) else {
+            let Some(uri) = resolve(prefix, expanded.ends_with('@'), bound) else {
                 let text = definition.to_owned();
                 return Err(NameError::IndexPrefix { text, prefix: prefix.to_owned(), local: local.to_owned() });
             };
@@ -107,6 +118,10 @@ mod tests {
         let bound = [("t", "urn:a/t"), ("", "urn:d")].map(|(prefix, uri)| (prefix.to_owned(), uri.to_owned())).into();
         let parsed = IndexDefinition::parse_with("names: t:p/name/@t:ref", &bound).unwrap();
         assert_eq!(parsed.to_string(), "names: Q{urn:a/t}p/name/@Q{urn:a/t}ref");
+        for text in ["names: t:p/Q{urn:d}name/@t:ref", "t:p", "(/*/t:a, t:b as date) unique"] {
+            let stored = IndexDefinition::parse_with(text, &bound).unwrap().to_string();
+            assert_eq!(super::with_prefixes(&stored, &bound), text);
+        }
     }
 
     #[test]

@@ -118,3 +118,6 @@ pub const INFO_LOG_BYTES_MAX: usize = 4 << 20;
 
 /// Info logs that each RocksDB database retains, in files: enough for the last few restarts.
 pub const INFO_LOG_FILES_MAX: usize = 4;
+
+/// Longest path of a subtree to describe, in bytes: a description lists no longer one.
+pub const SUBTREE_PATH_BYTES_MAX: usize = 1_024;

@@ -214,7 +214,7 @@ const UPDATES: [&str; 5] = [
 
 async fn whatever_was_put_or_updated_survives_backup_and_restore(client: &Client) {
     let mut draw = Draw::new(random::seed());
-    for (container, preserves, key) in [("plain", true, ""), ("stripped", false, ""), ("keyed", false, "/map/k")] {
+    for (container, preserves, key) in [("plain", true, ""), ("stripped", false, ""), ("keyed", false, "/*/*:k")] {
         let options = ContainerOptions {
             shard_key_path: key.to_owned(),
             preserve_whitespace: Some(preserves),

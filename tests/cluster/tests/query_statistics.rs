@@ -45,12 +45,12 @@ async fn shapes_are_summed_over_all_nodes_without_their_values() {
     // Another user's namespace must neither reach the operator's shell nor appear beside the shape that hides it.
     let odd = r#"declare namespace x = "urn:secret'$(id)'"; collection('c')/d[x:mail = 'm']"#;
     let explained = ok(&cli(&nodes, &["query", "--explain", odd]));
-    let word = r"index create c 'Q{urn:secret'\''$(id)'\''}mail'";
+    let word = r"index create c '/d/Q{urn:secret'\''$(id)'\''}mail'";
     assert!(explained.contains(&format!("{word}\n")) && explained.contains(&format!("{word} --global")), "{explained}");
     client.query(odd).await.unwrap();
     let shapes = client.list_query_statistics(QueryOrder::Documents, 10).await.unwrap().shapes;
     let advice = shapes.iter().find(|one| one.shape.contains("x:mail")).map(|one| one.advice.as_str());
-    assert_eq!(advice, Some("if few documents have each value, index create c mail --global"));
+    assert_eq!(advice, Some("if few documents have each value, index create c /d/mail --global"));
 
     for query in ["error((), 'secret')", "error((), 'secret too')", "a secret that is not a query"] {
         client.query(query).await.unwrap_err();

@@ -15,7 +15,9 @@ use phoenixmldb_status::operations::line;
 use phoenixmldb_types::IndexScope;
 use phoenixmldb_types::declared_index::BUILD_CANCELED;
 use phoenixmldb_types::migrations::OUTDATED;
-use phoenixmldb_types::{ContainerName, IndexDefinition, IndexPath, KeyName, NameError, shell};
+use phoenixmldb_types::{
+    ContainerName, IndexDefinition, IndexPath, KeyName, NameError, Namespaces, shell, with_prefixes,
+};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -131,6 +133,7 @@ impl Command for Index {
                 Ok(exit)
             }
             Self::Drop { container, name, if_exists } => {
+                let name = stored_name(&client, &container, name).await;
                 let dropped = client.drop_index(&container, &name, if_exists).await?;
                 if out.json() {
                     out.value("Index", &json!({ "container": container, "name": name, "dropped": dropped }))?;
@@ -140,11 +143,12 @@ impl Command for Index {
             Self::Ls { container } => {
                 let indexes = match client.list_all_indexes(&container, true).await {
                     Err(error) if error.code() == Some(Code::NoQuorum) => {
-                        return list(&out, &container, &client.list_all_indexes(&container, false).await?);
+                        return list(&out, &client, &container, &client.list_all_indexes(&container, false).await?)
+                            .await;
                     }
                     counted => counted?,
                 };
-                let exit = list(&out, &container, &indexes)?;
+                let exit = list(&out, &client, &container, &indexes).await?;
                 Box::pin(tell_empty_indexes(&out, &client, &container, &indexes)).await;
                 Ok(exit)
             }
@@ -158,11 +162,38 @@ impl Command for Index {
                 Ok(Exit::Ok)
             }
             Self::Rebuild { container, name, no_wait, .. } => {
+                let name = match name {
+                    Some(name) => Some(stored_name(&client, &container, name).await),
+                    None => None,
+                };
                 let indexes = client.rebuild_indexes(&container, name.as_deref()).await?;
                 finish(&out, &client, &container, indexes, no_wait, global.timeout).await
             }
         }
     }
+}
+
+/// The prefixes of a container. Without them, paths are only longer, so a failure is ignored.
+async fn namespaces(client: &Client, container: &str) -> Namespaces {
+    let containers = client.list_containers(false).await.unwrap_or_default();
+    let rules = containers.into_iter().find(|known| known.name == container).and_then(|known| known.rules);
+    rules.unwrap_or_default().namespaces
+}
+
+/// The prefixes with which to show some indexes.
+async fn namespaces_for(client: &Client, container: &str, indexes: &[IndexInfo]) -> Namespaces {
+    let has_uris = indexes.iter().any(|index| index.definition.contains("Q{"));
+    if has_uris { namespaces(client, container).await } else { Namespaces::new() }
+}
+
+/// An index that is named after its path has namespace URIs in its name, but `index ls` shows prefixes.
+async fn stored_name(client: &Client, container: &str, shown: String) -> String {
+    if !shown.contains(':') {
+        return shown;
+    }
+    let indexes = client.list_all_indexes(container, false).await.unwrap_or_default();
+    let bound = namespaces_for(client, container, &indexes).await;
+    indexes.into_iter().map(|index| index.name).find(|name| with_prefixes(name, &bound) == shown).unwrap_or(shown)
 }
 
 /// `prices:total` may be the index `prices` on `total`, or a prefixed name, which needs a bound prefix. Returns the
@@ -171,9 +202,7 @@ impl Command for Index {
 async fn as_named_index(client: &Client, container: &str, text: &str) -> Option<String> {
     let Err(NameError::IndexPrefix { prefix, .. }) = IndexDefinition::parse(text) else { return None };
     let named = IndexDefinition::parse(&text.replacen(':', ": ", 1)).ok().filter(|named| named.name() == prefix)?;
-    let containers = client.list_containers(false).await.unwrap_or_default();
-    let rules = containers.into_iter().find(|known| known.name == container).and_then(|known| known.rules);
-    if rules.is_some_and(|rules| rules.namespaces.contains_key(&prefix)) {
+    if namespaces(client, container).await.contains_key(&prefix) {
         return None;
     }
     let standard = named.to_string();
@@ -212,19 +241,21 @@ fn value(index: &IndexInfo) -> serde_json::Value {
     value
 }
 
-fn list(out: &Out, container: &str, indexes: &[IndexInfo]) -> Result<Exit, CliError> {
+async fn list(out: &Out, client: &Client, container: &str, indexes: &[IndexInfo]) -> Result<Exit, CliError> {
     if out.json() {
         out.value("IndexList", &indexes.iter().map(value).collect::<Vec<_>>())?;
     } else if indexes.is_empty() {
         out.line("no indexes")?;
     } else {
+        let bound = namespaces_for(client, container, indexes).await;
         let head = ["NAME", "STATE", "UNFIT", "DEFINITION"].map(str::to_owned).to_vec();
         let count = |count: Option<u64>| count.map_or_else(|| "-".to_owned(), |count| count.to_string());
         let row = |index: &IndexInfo| {
             let paths = index.definition.strip_prefix(&format!("{}: ", index.name)).unwrap_or(&index.definition);
             let mark = if index.automatic { " (automatic)" } else { "" };
             let state = if index.outdated && index.state == "complete" { "outdated" } else { &index.state };
-            vec![index.name.clone(), state.to_owned(), count(index.unfit), format!("{paths}{mark}")]
+            let [name, paths] = [index.name.as_str(), paths].map(|stored| with_prefixes(stored, &bound));
+            vec![name, state.to_owned(), count(index.unfit), format!("{paths}{mark}")]
         };
         out.text(&table(&[head].into_iter().chain(indexes.iter().map(row)).collect::<Vec<_>>()))?;
         for IndexInfo { name, failure, enforced, .. } in indexes.iter().filter(|index| !index.failure.is_empty()) {
@@ -275,7 +306,9 @@ async fn finish(
         out.value("IndexList", &indexes.iter().map(value).collect::<Vec<_>>())?;
         return Ok(Exit::Ok);
     }
+    let bound = namespaces_for(client, container, &indexes).await;
     for IndexInfo { name, state, .. } in &indexes {
+        let name = with_prefixes(name, &bound);
         match state.as_str() {
             "complete" => out.line(&format!("index {name} of {container} is complete"))?,
             _ => out.line(&format!("index {name} of {container} is {state}; see: phoenixmldb-cluster ops ls"))?,

@@ -14,6 +14,7 @@ pub(crate) mod dashboard;
 pub(crate) mod data_loss;
 pub(crate) mod demo;
 pub(crate) mod deploy;
+pub(crate) mod diff;
 pub(crate) mod doctor;
 pub(crate) mod drill;
 pub(crate) mod endpoint;

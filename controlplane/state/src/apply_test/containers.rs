@@ -79,6 +79,17 @@ fn only_the_latest_calls_are_remembered() {
 }
 
 #[test]
+fn only_paths_with_wildcards_wait_for_an_upgrade() {
+    let needed = Some(phoenixmldb_types::Feature::WildcardSteps);
+    for (path, feature) in [("/*/id", needed), ("/a/@*:id", needed), ("/Q{urn:a}a/@xml:id", None)] {
+        assert_eq!(create_keyed("orders", Some(path), false).feature(), feature, "{path}");
+    }
+    let change = IndexChange::create(IndexDefinition::parse("(/*/a, b) unique").unwrap(), false);
+    let container = ContainerName::parse("orders").unwrap();
+    assert_eq!(Command::ChangeIndexes { container, change, call_id: None, now_ms: 0 }.feature(), needed);
+}
+
+#[test]
 fn a_container_keeps_its_shard_key_path() {
     let mut state = formed();
     let path = "/order/customerId";

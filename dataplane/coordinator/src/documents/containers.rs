@@ -56,6 +56,9 @@ impl Coordinator {
         let create = async {
             self.check_majority_side().await?;
             let mut options = options.clone();
+            if options.shard_key_path.as_ref().is_some_and(|path| path.has_wildcards()) {
+                self.require(Feature::WildcardSteps)?;
+            }
             if !options.placement.is_default() {
                 self.require(Feature::Placement)?;
             } else if is_system_container(name.as_str()) && self.require(Feature::Placement).is_ok() {
@@ -157,6 +160,9 @@ impl Coordinator {
         }
         if matches!(change, IndexChange::Create { definition, .. } if definition.has_comparison_options()) {
             self.require(Feature::ExactConstraints)?;
+        }
+        if matches!(change, IndexChange::Create { definition, .. } if definition.has_wildcards()) {
+            self.require(Feature::WildcardSteps)?;
         }
         let is_global =
             matches!(change, IndexChange::Create { definition, .. } if definition.scope() != IndexScope::Local);

@@ -9,14 +9,15 @@
 
 use crate::documents::request::DocumentRef;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::indexing::values::has_name;
 use phoenixmldb_store::{EncodedDocument, Placement};
-use phoenixmldb_types::{ShardKeyPath, Timestamp};
+use phoenixmldb_types::{KeyStep, ShardKeyPath, Timestamp};
+use phoenixmldb_xdm::error::quoted;
 use phoenixmldb_xdm::{EventSink, QName, SinkError};
 
 /// Adds the hash of the shard key, if the container has a shard key path. A binary document is placed by its name.
 ///
-/// Errors: [`CoordinatorError::ShardKeyMissing`], [`CoordinatorError::ShardKeyAmbiguous`], and unless the document is restored
+/// Errors: [`CoordinatorError::ShardKeyMissing`], [`CoordinatorError::ShardKeyNamespace`],
+/// [`CoordinatorError::ShardKeyAmbiguous`], and unless the document is restored
 /// into a container that a backup or an earlier release has made, [`CoordinatorError::ShardKeyComposite`].
 pub(crate) fn with_placement(
     document: DocumentRef<'_>,
@@ -56,6 +57,12 @@ pub(crate) struct KeyFinder<'a> {
     is_json: bool,
     /// The key is a JSON array or object with content.
     is_composite: bool,
+    /// A node that has left the path only because of its namespace, in words.
+    mismatch: Option<String>,
+}
+
+fn namespace(uri: &str) -> String {
+    if uri.is_empty() { "no namespace".to_owned() } else { format!("the namespace {}", quoted(uri)) }
 }
 
 impl<'a> KeyFinder<'a> {
@@ -70,6 +77,7 @@ impl<'a> KeyFinder<'a> {
             is_restored,
             is_json: false,
             is_composite: false,
+            mismatch: None,
         }
     }
 
@@ -90,9 +98,23 @@ impl<'a> KeyFinder<'a> {
         let ((container, document), path) = (document.names(), self.path.to_string());
         Err(match self.found {
             1 if is_rejected => CoordinatorError::ShardKeyComposite { container, document, path },
+            0 if let Some(mismatch) = self.mismatch.clone() => {
+                CoordinatorError::ShardKeyNamespace { container, document, path, mismatch }
+            }
             0 | 1 => CoordinatorError::ShardKeyMissing { container, document, path, empty: self.found == 1 },
             found => CoordinatorError::ShardKeyAmbiguous { container, document, path, found },
         })
+    }
+
+    fn passes(&mut self, step: &KeyStep, name: &QName) -> bool {
+        let passes = step.accepts(&name.uri, &name.local);
+        if passes {
+            self.mismatch = None;
+        } else if self.mismatch.is_none() && step.local() == Some(name.local.as_str()) {
+            let (found, wanted) = (namespace(&name.uri), namespace(step.uri().unwrap_or_default()));
+            self.mismatch = Some(format!("its {} is in {found}, but the path names it in {wanted}", name.local));
+        }
+        passes
     }
 
     fn is_at_end(&self) -> bool {
@@ -110,7 +132,7 @@ impl EventSink for KeyFinder<'_> {
         self.is_composite |= self.is_json && self.in_key;
         let next = self.path.elements().get(self.depth).filter(|_| self.on_path == self.depth);
         self.depth += 1;
-        if next.is_some_and(|next| has_name(name, next)) {
+        if next.is_some_and(|next| self.passes(next, name)) {
             self.on_path = self.depth;
             if self.is_at_end() && self.path.attribute().is_none() {
                 (self.found, self.in_key) = (self.found + 1, true);
@@ -120,7 +142,7 @@ impl EventSink for KeyFinder<'_> {
     }
 
     fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
-        if self.is_at_end() && self.path.attribute().is_some_and(|wanted| has_name(name, wanted)) {
+        if self.is_at_end() && self.path.attribute().is_some_and(|wanted| self.passes(wanted, name)) {
             self.found += 1;
             if self.found == 1 {
                 value.clone_into(&mut self.value);
@@ -203,6 +225,12 @@ mod tests {
         check("/order/@customer", "<order customer='C1'><order customer='no'/></order>", "C1");
         check("/order", "<order>C1</order>", "C1");
         check("/Q{urn:o}order/Q{urn:o}c", "<o:order xmlns:o='urn:o'><c>no</c><o:c>C1</o:c></o:order>", "C1");
+        for root in ["Invoice xmlns='urn:i'", "CreditNote xmlns='urn:c'"] {
+            let xml =
+                format!("<{root}><c xmlns='urn:b' k='K'>C1</c><x><c>no</c></x></{}>", root.split(' ').next().unwrap());
+            check("/*/Q{urn:b}c", &xml, "C1");
+            check("/*/*:c/@*:k", &xml, "K");
+        }
         let long = "x".repeat(100_000);
         check(path, &format!("<order><customerId>{long}</customerId></order>"), &long);
     }
@@ -213,7 +241,10 @@ mod tests {
         refused(path, "<order/>", Code::ShardKeyMissing, "no value");
         refused(path, "<order><customerId/></order>", Code::ShardKeyMissing, "empty");
         refused(path, "<other><customerId>C1</customerId></other>", Code::ShardKeyMissing, "no value");
-        refused(path, "<order xmlns='urn:o'><customerId>C1</customerId></order>", Code::ShardKeyMissing, "no value");
+        let mismatch = r#"its order is in the namespace "urn:o", but the path names it in no namespace"#;
+        refused(path, "<order xmlns='urn:o'><customerId>C1</customerId></order>", Code::ShardKeyMissing, mismatch);
+        refused("/*/@Q{urn:o}k", "<a k='1'/>", Code::ShardKeyMissing, "its k is in no namespace");
+        refused("/*/*:c", "<a><c>1</c><c xmlns='urn:o'>1</c></a>", Code::ShardKeyAmbiguous, "2 values");
         refused("/order/@customer", "<order><a customer='C1'/></order>", Code::ShardKeyMissing, "no value");
         let two = "<order><customerId>C1</customerId><customerId>C1</customerId></order>";
         refused(path, two, Code::ShardKeyAmbiguous, "2 values");

@@ -9,24 +9,59 @@ use futures::StreamExt;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::items::Style;
 use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStream, Output, Read};
+use phoenixmldb_structure::limits::READABLE_PATHS_MAX;
 use phoenixmldb_structure::{Description, Structure};
 use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
-use phoenixmldb_types::{ContainerName, Feature, MapContainer, ShardId, Timestamp, boxed};
-use phoenixmldb_xdm::Atomic;
+use phoenixmldb_types::{ContainerName, Feature, MapContainer, Namespaces, ShardId, SubtreePath, Timestamp, boxed};
 use phoenixmldb_xdm::atomic::Moment;
+use phoenixmldb_xdm::{Atomic, QName};
 use phoenixmldb_xquery::distribute::documents_variable;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum DescribeView {
+    #[default]
+    Paths,
+    Names,
+    /// By name if that makes a long description much shorter.
+    Auto,
+}
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DescribeRequest<'a> {
     pub container: &'a str,
     /// Only the documents whose names begin with this.
     pub prefix: &'a str,
+    /// Only the elements at this path, and what is below them.
+    pub path: &'a str,
+    pub view: DescribeView,
     /// For the list of running queries.
     pub peer_address: &'a str,
     pub now_ms: u64,
+}
+
+#[derive(Debug)]
+pub struct Described {
+    pub description: Description,
+    pub is_by_name: bool,
+    /// The length of the description by path.
+    pub paths: usize,
+}
+
+/// `steps` is the length of the path to which the summary is restricted.
+fn in_view(structure: Structure, view: DescribeView, namespaces: &Namespaces, steps: usize) -> Described {
+    let mut description = structure.describe(namespaces);
+    description.remove_above(steps);
+    let paths = description.paths.len();
+    if view == DescribeView::Names || view == DescribeView::Auto && paths > READABLE_PATHS_MAX {
+        let names = structure.describe_names(namespaces, steps);
+        if view == DescribeView::Names || names.paths.iter().filter(|name| !name.is_attribute).count() * 2 <= paths {
+            return Described { description: names, is_by_name: true, paths };
+        }
+    }
+    Described { description, is_by_name: false, paths }
 }
 
 /// The request for the structure of the documents whose names begin with `prefix`.
@@ -75,8 +110,8 @@ impl Coordinator {
         &self,
         request: DescribeRequest<'_>,
         limit: Duration,
-    ) -> Result<(Description, Timestamp), CoordinatorError> {
-        let DescribeRequest { container, prefix, peer_address, now_ms } = request;
+    ) -> Result<(Described, Timestamp), CoordinatorError> {
+        let DescribeRequest { container, prefix, path, view, peer_address, now_ms } = request;
         let deadline = Instant::now() + limit;
         if prefix.len() > DOCUMENT_NAME_BYTES_MAX {
             let rule = format!("is longer than any document name; give at most {DOCUMENT_NAME_BYTES_MAX} bytes");
@@ -84,13 +119,28 @@ impl Coordinator {
         }
         let container = self.find_container(&ContainerName::parse(container)?).await?;
         self.require(Feature::Structures)?;
+        let path = SubtreePath::parse(path, &container.rules.namespaces).map_err(|rule| CoordinatorError::Field {
+            field: "path",
+            rule: format!("{rule}; give child steps from the root, as in /article/front"),
+        })?;
+        if !path.0.is_empty() {
+            self.require(Feature::Subtrees)?;
+        }
         let text = &format!("container describe {}", container.name);
         let _slot = self.admit(text, limit).await?;
         let running = self.running_queries().begin(&Beginning { text, peer_address, transaction: None, now_ms, limit });
+        let work = async {
+            let (structure, at) = self.summarize(&container, prefix, &path, deadline).await?;
+            let (rules, steps) = (container.rules.clone(), path.0.len());
+            Ok::<_, CoordinatorError>((
+                run_engine(move || in_view(structure, view, &rules.namespaces, steps)).await?,
+                at,
+            ))
+        };
         tokio::select! {
             biased;
             () = running.killed() => Err(CoordinatorError::QueryKilled { documents_changed: 0 }),
-            ended = tokio::time::timeout_at(deadline, Box::pin(self.summarize(container, prefix, deadline))) => match ended {
+            ended = tokio::time::timeout_at(deadline, Box::pin(work)) => match ended {
                 Ok(Ok(described)) => Ok(described),
                 Ok(Err(error)) if Instant::now() + Duration::from_millis(DEADLINE_SLACK_MS) < deadline => Err(error),
                 Ok(Err(_)) | Err(_) => Err(CoordinatorError::Deadline { limit }),
@@ -100,14 +150,17 @@ impl Coordinator {
 
     pub(super) async fn summarize(
         &self,
-        container: MapContainer,
+        container: &MapContainer,
         prefix: &str,
+        path: &SubtreePath,
         deadline: Instant,
-    ) -> Result<(Description, Timestamp), CoordinatorError> {
+    ) -> Result<(Structure, Timestamp), CoordinatorError> {
         let at = self.now(deadline.saturating_duration_since(Instant::now())).await?;
         let read = Read::Snapshot(at);
-        self.check_snapshot(&container, read, None)?;
-        let request = Arc::new(whole_container(&container, prefix, read));
+        self.check_snapshot(container, read, None)?;
+        let variable = (!path.0.is_empty()).then(|| (QName::local("path"), vec![Atomic::string(path.to_string())]));
+        let variables = Vec::from_iter(variable);
+        let request = Arc::new(FragmentRequest { variables, ..whole_container(container, prefix, read) });
         let started = self.start_fragments(&self.router().shards_of(container.id)?, &request, deadline).await;
         let started: Result<Vec<_>, _> =
             started.into_iter().map(|(shard, parts)| parts.map(|it| (shard, it))).collect();
@@ -123,6 +176,6 @@ impl Coordinator {
                 reason: format!("the summary of shard {shard} is unreadable"),
             })?;
         }
-        Ok((run_engine(move || all.describe(&container.rules.namespaces)).await?, at))
+        Ok((all, at))
     }
 }

@@ -4,7 +4,7 @@ use crate::coordinator::Coordinator;
 use crate::limits::{ESTIMATE_MS_MAX, EXPLAINED_DOCUMENTS_MIN};
 use crate::query::compiled::CompiledQuery;
 use crate::query::evaluate::{dynamic_context, run_engine};
-use crate::query::explain_choice::Choice;
+use crate::query::explain_choice::{Choice, matches_on_most_shards};
 use crate::query::explain_indexes::describe_indexes;
 use crate::query::reader::{ClusterReader, Fetched, ReadScope};
 use crate::query::request::QueryRequest;
@@ -141,7 +141,9 @@ async fn describe_request(reader: &ClusterReader, request: &ShardRequest) -> Fet
         (None, Some(keys)) => Some(format!("the shards of {} keys, derived from the query", keys.len())),
         (None, None) => target.index.as_ref().map(|index| format!("the shards that the global index {index} names")),
     };
-    let advice = reader.spread_read(&target).and_then(|read| reader.coordinator.scaling_advice(&read));
+    let estimated = estimates(reader, &target).await;
+    let is_frequent = estimated.as_deref().is_ok_and(matches_on_most_shards);
+    let advice = reader.spread_read(&target).and_then(|read| reader.coordinator.scaling_advice(&read, is_frequent));
     details.extend(advice.map(|advice| format!("asks {} shards; to ask fewer: {advice}", target.shards.len())));
     if let Some(restriction) = restriction {
         let by = if target.index.is_some() { "global_index" } else { "shard_key" };
@@ -155,7 +157,6 @@ async fn describe_request(reader: &ClusterReader, request: &ShardRequest) -> Fet
     let request = &target.request;
     let plan =
         request.fragment.as_ref().and_then(|fragment| reader.coordinator.fragment_plan(&fragment.text(Some(1))).ok());
-    let estimated = estimates(reader, &target).await;
     let choice = Choice {
         shards: estimated.as_deref().unwrap_or_default(),
         counts_matches: plan.as_ref().is_some_and(|plan| {

@@ -13,6 +13,15 @@ pub(super) struct Choice<'a> {
     pub(super) counts_matches: bool,
 }
 
+/// Whether columns, an index or cached values have found matching documents on more than half of the shards.
+pub(super) fn matches_on_most_shards(shards: &[FragmentSummary]) -> bool {
+    let is_listed = |shard: &FragmentSummary| {
+        ["the index ", "cached values"].iter().any(|path| shard.found_by.starts_with(path))
+            && shard.expected_documents > Some(0)
+    };
+    shards.iter().filter(|shard| shard.items > 0 || is_listed(shard)).count() * 2 > shards.len()
+}
+
 impl Choice<'_> {
     fn any_uses(self, mechanism: &str) -> bool {
         self.shards.iter().any(|shard| shard.found_by.contains(mechanism))
@@ -67,6 +76,20 @@ impl Choice<'_> {
 mod tests {
     use super::*;
     use phoenixmldb_protocol::transport::PathCost;
+
+    #[test]
+    fn a_value_is_frequent_if_most_shards_are_known_to_have_it() {
+        let shard = |found_by: &str, items, expected| FragmentSummary {
+            found_by: found_by.to_owned(),
+            items,
+            expected_documents: Some(expected),
+            ..FragmentSummary::default()
+        };
+        let (scanned, absent) = (shard("full scan", 0, 90), shard("the index id", 0, 0));
+        assert!(matches_on_most_shards(&[shard("columns", 20, 0), shard("the index id", 0, 9), absent.clone()]));
+        assert!(matches_on_most_shards(&[shard("cached values of id", 0, 50)]));
+        assert!(!matches_on_most_shards(&[shard("columns", 900, 0), scanned, absent]));
+    }
 
     #[test]
     fn an_index_is_advised_only_where_it_would_beat_the_chosen_path() {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  total: uses index total
-//!  day as date: no index; create one with phoenixmldb-cluster index create orders 'day as date'
+//!  day as date: no index; create one with phoenixmldb-cluster index create orders '/order/day as date'
 //!  @status: cannot use index @status, which is being built; uses values cached by earlier queries
 //!  order by @placed: uses index @placed
 //! ```
@@ -12,7 +12,9 @@ use phoenixmldb_protocol::indexing::compound::CompoundLookup;
 use phoenixmldb_protocol::indexing::order::{has_values, ordering_index, why_no_index, why_not};
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_types::migrations::OUTDATED;
-use phoenixmldb_types::{DeclaredIndex, IndexDefinition, MapContainer, shell};
+use phoenixmldb_types::{DeclaredIndex, IndexDefinition, KeyName, MapContainer, shell, with_prefixes};
+use phoenixmldb_xdm::QName;
+use phoenixmldb_xdm::types::NameTest;
 use phoenixmldb_xquery::distribute::FragmentPlan;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::ComparedAs;
@@ -110,7 +112,7 @@ fn with_index(index: &DeclaredIndex, choice: Choice<'_>) -> String {
 }
 
 fn without_index(container: &MapContainer, definition: &str) -> String {
-    let definition = with_free_name(container, definition);
+    let definition = with_prefixes(&with_free_name(container, definition), &container.rules.namespaces);
     format!(
         "no index; create one with phoenixmldb-cluster index create {}",
         shell::operands([container.name.as_str(), &definition])
@@ -149,19 +151,42 @@ fn describe(
     let why = match unfinished.iter().find(answers).or(future.map(|lookup| &lookup.index)) {
         Some(index) => why_unfinished(container, index),
         None if !choice.gains_from_lookup() => BY_COLUMNS.to_owned(),
-        None => without_index(container, &definition),
+        None => without_index(container, &suggested_definition(condition, spelled)),
     };
     format!("{definition}: {why}{learned}")
 }
 
-/// The definition of an index that answers the condition.
-pub(super) fn definition(condition: &Condition) -> String {
+pub(super) fn spelled(name: &QName) -> String {
+    KeyName { uri: name.uri.to_string(), local: name.local.to_string() }.to_string()
+}
+
+/// The definition of an index that has only the nodes of a condition, as far as the query names their ancestors. Their name alone
+/// may also occur elsewhere, with another meaning. A text index is better shared by all searches.
+pub(super) fn suggested_definition(condition: &Condition, spell: impl Fn(&QName) -> String) -> String {
+    let step = |(depth, test): (usize, &NameTest)| match test {
+        NameTest::Name(name) => Some(format!("/{}", spell(name))),
+        NameTest::Any | NameTest::Namespace(_) | NameTest::Local(_) => (depth == 0).then(|| "/*".to_owned()),
+    };
+    let above = condition.route.as_deref().and_then(<[_]>::split_last).map(|(_, above)| above);
+    let rooted = above.and_then(|above| above.iter().enumerate().map(step).collect::<Option<String>>());
+    let relative = || condition.parents.iter().rev().map(|parent| format!("{}/", spell(parent))).collect();
+    let parents = rooted.map_or_else(relative, |steps| format!("{steps}/"));
+    let whole = definition_below(&parents, condition, &spell);
+    let is_usable = !condition.compared_as.is_searched() && IndexDefinition::parse(&whole).is_ok();
+    if is_usable { whole } else { definition_below("", condition, &spell) }
+}
+
+/// The shortest definition of an index that answers the condition.
+fn definition(condition: &Condition) -> String {
+    definition_below("", condition, spelled)
+}
+
+fn definition_below(parents: &str, condition: &Condition, spell: impl Fn(&QName) -> String) -> String {
     let name = &condition.name;
-    let uri = if name.uri.is_empty() { String::new() } else { format!("Q{{{}}}", name.uri) };
     let path = match (condition.is_metadata, condition.is_attribute) {
         (true, _) => format!("metadata({})", name.local),
-        (false, true) => format!("@{uri}{}", name.local),
-        (false, false) => format!("{uri}{}", name.local),
+        (false, true) => format!("{parents}@{}", spell(name)),
+        (false, false) => format!("{parents}{}", spell(name)),
     };
     match condition.compared_as {
         ComparedAs::Untyped => path,

@@ -6,23 +6,25 @@ use crate::query::reader::ClusterReader;
 use crate::query::requests::Target;
 use phoenixmldb_protocol::limits::JOINED_BYTES_MAX;
 use phoenixmldb_protocol::transport::Read;
-use phoenixmldb_types::{ContainerName, MapContainer};
+use phoenixmldb_types::{ContainerName, MapContainer, ShardKeyPath};
 use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xquery::fragment::KeyPath;
 use phoenixmldb_xquery::shards::ShardRequest;
 use tokio::time::Instant;
 
 /// A JSON number equals several texts of an XML document, which are placed apart.
-pub(super) fn is_json(path: &KeyPath) -> bool {
-    path.attribute.is_none() && path.elements.first().is_some_and(|root| matches!(&*root.local, "map" | "array"))
+pub(super) fn has_json_key(container: &MapContainer) -> bool {
+    container.shard_key_path.as_ref().is_some_and(ShardKeyPath::may_be_json)
 }
 
 /// Whether a request to `container` compares the shard key of `other` with its own shard key. `None` if it does not join by that key at all.
 pub(super) fn joined_key(request: &ShardRequest, container: &MapContainer, other: &MapContainer) -> Option<bool> {
     let path = key_path(other)?;
-    let own = key_path(container).filter(|own| is_json(own) == is_json(&path));
-    let joins = request.key_joins.iter().filter(|join| join.collection == other.name.as_str() && join.other == path);
-    joins.map(|join| own.is_some() && join.own == own).max()
+    let own = key_path(container).filter(|_| has_json_key(container) == has_json_key(other));
+    let is_key = |key: &KeyPath, compared: &KeyPath| key.covers(&compared.steps, compared.is_attribute);
+    let joins =
+        request.key_joins.iter().filter(|join| join.collection == other.name.as_str() && is_key(&path, &join.other));
+    joins.map(|join| own.as_ref().zip(join.own.as_ref()).is_some_and(|(key, compared)| is_key(key, compared))).max()
 }
 
 impl ClusterReader {

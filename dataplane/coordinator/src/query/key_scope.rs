@@ -5,9 +5,8 @@
 
 use crate::query::pruning::key_path;
 use crate::query::reader::ClusterReader;
-use phoenixmldb_protocol::indexing::values::has_name;
 use phoenixmldb_protocol::transport::Stored;
-use phoenixmldb_types::{MapContainer, ShardKeyPath};
+use phoenixmldb_types::{KeyStep, MapContainer, ShardKeyPath};
 use phoenixmldb_xdm::json_escapes::escaped;
 use phoenixmldb_xdm::{Atomic, NodeKind, Tree};
 use phoenixmldb_xquery::fragment::{Fragment, key_variable};
@@ -19,8 +18,11 @@ fn key_of<'t>(tree: &'t Tree, path: &ShardKeyPath) -> Option<&'t str> {
     let kind = if path.attribute().is_some() { NodeKind::Attribute } else { NodeKind::Element };
     let is_key = |row: &u32| {
         let mut steps = path.elements().iter().chain(path.attribute()).rev();
-        let step_up = |at: u32, wanted| {
-            tree.names().get(tree.name_id(at)).filter(|name| has_name(name, wanted)).and_then(|_| tree.parent(at))
+        let step_up = |at: u32, wanted: &KeyStep| {
+            tree.names()
+                .get(tree.name_id(at))
+                .filter(|name| wanted.accepts(&name.uri, &name.local))
+                .and_then(|_| tree.parent(at))
         };
         tree.kind(*row) == kind && steps.try_fold(*row, step_up) == Some(0)
     };

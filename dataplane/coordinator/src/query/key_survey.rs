@@ -8,7 +8,7 @@
 use crate::coordinator::Coordinator;
 use crate::limits::KEY_SURVEY_MS_MAX;
 use crate::query::describe::whole_container;
-use crate::query::joins::is_json;
+use crate::query::joins::has_json_key;
 use crate::query::key_findings::Finding;
 use crate::query::pruning::key_path;
 use crate::query::reader::{ClusterReader, Fetched};
@@ -72,7 +72,7 @@ impl Coordinator {
 impl ClusterReader {
     /// Whether every document that equals a key is certain to be on the shard of that key.
     pub(super) async fn has_scalar_keys(&self, container: &MapContainer) -> Fetched<bool> {
-        let Some(path) = key_path(container).filter(|path| is_json(path) && !container.has_scalar_keys) else {
+        let Some(path) = key_path(container).filter(|_| has_json_key(container) && !container.has_scalar_keys) else {
             return Ok(true);
         };
         if let Some(known) = self.scalar_keys.lock().get(&container.id) {

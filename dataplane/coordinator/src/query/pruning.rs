@@ -2,9 +2,10 @@
 
 use crate::query::request::QueryRequest;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_types::{KeyName, MapContainer};
+use phoenixmldb_protocol::indexing::values::name_test;
+use phoenixmldb_types::MapContainer;
+use phoenixmldb_xdm::ValueRange;
 use phoenixmldb_xdm::json_escapes::escaped;
-use phoenixmldb_xdm::{QName, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::fragment::KeyPath;
 
@@ -22,20 +23,17 @@ pub(crate) fn requested_key(request: &QueryRequest) -> Result<Option<String>, Co
 /// The shard key path of a container in the engine's type.
 pub(crate) fn key_path(container: &MapContainer) -> Option<KeyPath> {
     let path = container.shard_key_path.as_ref()?;
-    let name = |name: &KeyName| QName::new("", name.uri.as_str(), name.local.as_str());
-    Some(KeyPath { elements: path.elements().iter().map(name).collect(), attribute: path.attribute().map(name) })
+    let steps = path.elements().iter().chain(path.attribute()).map(name_test).collect();
+    Some(KeyPath { steps, is_attribute: path.attribute().is_some() })
 }
 
 /// The only shard keys that a document can have if it meets all conditions. A comparison with a number restricts
 /// nothing, because several texts equal one number.
 pub(crate) fn required_keys(path: &KeyPath, conditions: &[Condition]) -> Option<Vec<String>> {
     let is_on_key = |condition: &&Condition| {
-        let names = condition.parents.iter().rev().chain([&condition.name]);
-        condition.is_rooted
-            && condition.is_untyped_node()
-            && !(condition.is_text_node || condition.any_namespace || condition.json.by_canonical_number)
-            && condition.is_attribute == path.attribute.is_some()
-            && names.eq(path.elements.iter().chain(&path.attribute))
+        condition.is_untyped_node()
+            && !(condition.is_text_node || condition.json.by_canonical_number)
+            && condition.route.as_deref().is_some_and(|route| path.covers(route, condition.is_attribute))
     };
     let key = |range: &ValueRange| match range {
         ValueRange::Texts(Some(first), Some(last)) if first == last => match escaped(first) {
@@ -56,12 +54,19 @@ pub(crate) fn required_keys(path: &KeyPath, conditions: &[Condition]) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
+    use phoenixmldb_types::ShardKeyPath;
     use phoenixmldb_xdm::atomic::Moment;
     use phoenixmldb_xquery::distribute::{FragmentPlan, documents_variable};
 
+    fn keys(path: &str, fragment: &str) -> Option<String> {
+        let steps = ShardKeyPath::parse(path).unwrap().elements().iter().map(name_test).collect();
+        let plan = FragmentPlan::analyze(&fragment.replace("$D", &format!("${}", documents_variable()))).unwrap();
+        let keys = required_keys(&KeyPath { steps, is_attribute: false }, &plan.conditions(&[], Moment::DEFAULT));
+        keys.map(|keys| keys.join(" "))
+    }
+
     #[test]
     fn only_an_equality_with_texts_on_the_key_itself_prunes_shards() {
-        let path = KeyPath { elements: vec![QName::local("order"), QName::local("customer")], attribute: None };
         for (fragment, expected) in [
             ("$D/order[customer = 'C1']/total", Some("C1")),
             ("for $o in $D/order where $o/customer eq 'C' || 1 return $o", Some("C1")),
@@ -73,10 +78,30 @@ mod tests {
             ("$D/order[customer/text() = 'C1']", None),
             ("$D/order[customer = 'C1' or total]", None),
             ("$D/order[customer >= 'C1']", None),
+            ("$D/*[customer = 'C1']", None),
+            ("$D/order[*:customer = 'C1']", None),
+            ("$D[order/customer = 'C1' or */customer = 'C2']", None),
         ] {
-            let plan = FragmentPlan::analyze(&fragment.replace("$D", &format!("${}", documents_variable()))).unwrap();
-            let keys = required_keys(&path, &plan.conditions(&[], Moment::DEFAULT));
-            assert_eq!(keys.map(|keys| keys.join(" ")).as_deref(), expected, "{fragment}");
+            assert_eq!(keys("/order/customer", fragment).as_deref(), expected, "{fragment}");
+        }
+    }
+
+    #[test]
+    fn a_key_with_wildcards_prunes_shards_for_every_path_that_it_includes() {
+        for (fragment, expected) in [
+            ("$D/Q{urn:i}Invoice[Q{urn:a}Party/Q{urn:b}ID = 'C1']", Some("C1")),
+            ("$D/*[Q{urn:a}Party/*:ID = 'C1']", Some("C1")),
+            ("for $d in $D/(Invoice | CreditNote) where $d/Q{urn:a}Party/ID = 'C1' return $d", Some("C1")),
+            ("$D/*:Invoice/Q{urn:a}Party[ID = 'C1']", Some("C1")),
+            ("$D/*[*:Party/ID = 'C1']", None),
+            ("$D/*[*/ID = 'C1']", None),
+            ("$D//*[Q{urn:a}Party/ID = 'C1']", None),
+            ("$D/*/*[Q{urn:a}Party/ID = 'C1']", None),
+            ("$D/(* | */*)[Q{urn:a}Party/ID = 'C1']", None),
+            ("$D[*/Q{urn:a}Party/ID = 'C1' or */*/Q{urn:a}Party/ID = 'C2']", None),
+            ("$D/*[Q{urn:a}Party/@ID = 'C1']", None),
+        ] {
+            assert_eq!(keys("/*/Q{urn:a}Party/*:ID", fragment).as_deref(), expected, "{fragment}");
         }
     }
 }

@@ -13,6 +13,7 @@ use crate::shard_run::ShardRun;
 use phoenixmldb_columns::{SearchedPath, TextMatch, TextMatches, TextSource};
 use phoenixmldb_store::segments::texts::{PathStep, Texts};
 use phoenixmldb_types::{DeclaredIndex, DocumentName, IndexKey};
+use phoenixmldb_xdm::types::NameTest;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::text_search::compared_words;
 use phoenixmldb_xquery::fulltext::inverted::WordQuery;
@@ -118,6 +119,7 @@ impl TextSource for SegmentSearches<'_> {
             is_text_node: false,
             parents: parents.to_vec(),
             is_rooted: true,
+            route: Some(path.names.iter().rev().cloned().map(NameTest::Name).collect()),
             is_metadata: false,
             compared_as: compared_words(words)?,
             values: Vec::new(),

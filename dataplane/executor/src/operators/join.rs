@@ -10,7 +10,7 @@ use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::limits::JOINED_BYTES_MAX;
 use phoenixmldb_protocol::transport::{Read, TransportError};
 use phoenixmldb_runtime::threads;
-use phoenixmldb_types::{DocumentName, ShardId};
+use phoenixmldb_types::{DocumentName, KeyStep, ShardId};
 use phoenixmldb_xdm::{Item, Node, NodeKind, Sequence, Tree};
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -60,8 +60,8 @@ pub(crate) struct JoinedSides {
 /// Documents are placed by the text of their key, but the JSON number `1` equals `1.0` and `"1.0"`, and an array equals its items. A
 /// join within each shard finds all pairs only if no key can equal another text.
 struct JsonKey {
-    /// Its local name and its level. `None` if the container is not known here. Any element below the root may then be the key.
-    place: Option<(String, usize)>,
+    /// Its step and its level. `None` if the container is not known here. Any element below the root may then be the key.
+    place: Option<(KeyStep, usize)>,
 }
 
 impl JsonKey {
@@ -77,16 +77,17 @@ impl JsonKey {
         let Some(path) = container.and_then(|container| container.shard_key_path.as_ref()) else {
             return Some(Self { place: None });
         };
-        let is_json = path.attribute().is_none() && matches!(path.elements().first()?.local.as_str(), "map" | "array");
-        is_json.then(|| Self { place: path.elements().last().map(|name| (name.local.clone(), path.elements().len())) })
+        path.may_be_json()
+            .then(|| Self { place: path.elements().last().cloned().map(|step| (step, path.elements().len())) })
     }
 
     /// Error: the document has a key that can equal another text.
     fn check(&self, tree: &Tree) -> Result<()> {
         let is_key = |row: &u32| {
-            let name = || tree.names().get(tree.name_id(*row)).map(|name| name.local.as_str());
-            let is_at = |(key, level): &(String, usize)| {
-                usize::from(tree.level(*row)) == *level && name() == Some(key.as_str())
+            let name = || tree.names().get(tree.name_id(*row));
+            let is_at = |(key, level): &(KeyStep, usize)| {
+                usize::from(tree.level(*row)) == *level
+                    && name().is_some_and(|name| key.accepts(&name.uri, &name.local))
             };
             tree.kind(*row) == NodeKind::Element && self.place.as_ref().map_or(tree.level(*row) > 1, is_at)
         };

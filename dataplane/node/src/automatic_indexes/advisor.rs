@@ -72,6 +72,7 @@ fn example_of(condition: &Condition) -> Option<Condition> {
     (values.iter().map(bytes).sum::<usize>() <= EXAMPLE_BYTES_MAX).then(|| Condition {
         name: condition.name.clone(),
         parents: condition.parents.clone(),
+        route: condition.route.clone(),
         values: values.to_vec(),
         equal_numbers: None,
         ..*condition

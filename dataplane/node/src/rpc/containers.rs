@@ -143,7 +143,7 @@ pub(super) fn call_id(wire: Option<&[u8]>) -> Result<Option<CallId>, Status> {
     wire.map(read).transpose()
 }
 
-/// The second value is false if the container existed. The index definitions may use `namespaces`.
+/// The second value is false if the container existed. The shard key path and the index definitions may use `namespaces`.
 pub(super) async fn create_with_indexes(
     coordinator: &Coordinator,
     request: CreateContainerRequest,
@@ -152,7 +152,8 @@ pub(super) async fn create_with_indexes(
 ) -> Result<(MapContainer, bool), Status> {
     let options = request.options.unwrap_or_default();
     let path = Some(options.shard_key_path.as_str()).filter(|path| !path.is_empty());
-    let shard_key_path = path.map(ShardKeyPath::parse).transpose().map_err(|error| status(error.into()))?;
+    let shard_key_path = path.map(|path| ShardKeyPath::parse_with(path, namespaces));
+    let shard_key_path = shard_key_path.transpose().map_err(|error| status(error.into()))?;
     let strip_whitespace = !options.preserve_whitespace.unwrap_or(true);
     if options.indexes.len() > INDEXES_MAX {
         return Err(invalid("indexes", format!("{} indexes exceed the limit of {INDEXES_MAX}", options.indexes.len())));

@@ -1,10 +1,11 @@
 //! `DescribeContainer`: the paths of a container.
 
 use super::query_limits::QueryLimits;
-use super::wire::{for_caller, peer_address};
-use phoenixmldb_coordinator::{Coordinator, DescribeRequest};
+use super::wire::{for_caller, invalid, peer_address};
+use phoenixmldb_coordinator::{Coordinator, DescribeRequest, DescribeView, Described};
 use phoenixmldb_proto::v1::{
-    DescribeContainerRequest, DescribeContainerResponse, HistogramBucket, PathDescription, ValueCount, ValueRange,
+    DescribeContainerRequest, DescribeContainerResponse, DescriptionView, HistogramBucket, PathDescription, ValueCount,
+    ValueRange,
 };
 use phoenixmldb_structure::{self as structure, Bucket};
 use tonic::{Request, Response, Status};
@@ -21,6 +22,7 @@ fn range_to_wire(structure::ValueRange { of, min, max, histogram }: structure::V
 fn path_to_wire(path: structure::PathDescription) -> PathDescription {
     let names = path.names.unwrap_or_default();
     let figures = [
+        ("count", path.has_estimated_count),
         ("documents", path.has_estimated_documents),
         ("distinctValues", path.values.is_estimate),
         ("values", path.values.is_estimate),
@@ -45,6 +47,8 @@ fn path_to_wire(path: structure::PathDescription) -> PathDescription {
         distinct_names: names.distinct,
         names: counts(names.top),
         truncated: path.is_truncated,
+        parents: counts(path.parents),
+        children: counts(path.children),
         estimated: figures
             .into_iter()
             .filter(|(_, is_estimate)| *is_estimate)
@@ -60,15 +64,22 @@ pub(super) async fn describe(
     request: Request<DescribeContainerRequest>,
 ) -> Result<Response<DescribeContainerResponse>, Status> {
     let coordinator = for_caller(coordinator, &request)?;
-    let DescribeContainerRequest { container, prefix } = request.get_ref();
-    let asked = DescribeRequest { container, prefix, peer_address: &peer_address(&request), now_ms };
+    let DescribeContainerRequest { container, prefix, path, view } = request.get_ref();
+    let view = match DescriptionView::try_from(*view).map_err(|_| invalid("view", "must be paths, names or auto"))? {
+        DescriptionView::Unspecified | DescriptionView::Paths => DescribeView::Paths,
+        DescriptionView::Names => DescribeView::Names,
+        DescriptionView::Auto => DescribeView::Auto,
+    };
+    let asked = DescribeRequest { container, prefix, path, view, peer_address: &peer_address(&request), now_ms };
     let described = coordinator.describe(asked, limits.time_for(&request)).await;
-    let (description, at) = described.map_err(|error| limits.status(error))?;
+    let (Described { description, is_by_name, paths }, at) = described.map_err(|error| limits.status(error))?;
     Ok(Response::new(DescribeContainerResponse {
         container: container.clone(),
         documents: description.documents,
         read_timestamp: at.0,
         namespaces: description.namespaces,
         paths: description.paths.into_iter().map(path_to_wire).collect(),
+        view: if is_by_name { DescriptionView::Names } else { DescriptionView::Paths }.into(),
+        path_count: paths as u64,
     }))
 }

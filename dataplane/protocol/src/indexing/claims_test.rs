@@ -98,6 +98,26 @@ fn a_name_is_constrained_where_it_is_nearest_to_the_root() {
 }
 
 #[test]
+fn a_path_with_any_root_constrains_and_finds_documents_of_several_types() {
+    assert_collisions(&[
+        ("/*/id", "<invoice><id>1</id></invoice>", "<credit xmlns='urn:c'><id>1</id></credit>", true),
+        ("/*/id", "<invoice><id>1</id></invoice>", "<credit><line><id>1</id></line></credit>", false),
+        ("(/*/by/@k, /*/id)", "<a><by k='x'/><id>1</id></a>", "<b><id>1</id><by k='x'/></b>", true),
+        ("(/*/by/@k, /*/id)", "<a><by k='x'/><id>1</id></a>", "<b><id>1</id><by k='y'/></b>", false),
+    ]);
+    for (path, is_served) in [
+        ("/*[by/id = 'a']", true),
+        ("/(a | b)[by/id = 'a']", true),
+        ("/a/by[id = 'a']", true),
+        ("//by[id = 'a']", false),
+        ("/*/*[id = 'a']", false),
+        ("/*/x[by/id = 'a']", false),
+    ] {
+        assert_eq!(buckets(&directory("/*/by/id"), &conditions(&format!("$D{path}"))).is_some(), is_served, "{path}");
+    }
+}
+
+#[test]
 fn values_of_a_compound_index_pair_up_under_their_common_ancestor() {
     let two = r#"{"shop":1,"stock":[{"size":"S","color":"red"},{"size":"M","color":"blue"}]}"#;
     let one = |shop, size| format!(r#"{{"stock":[{{"color":"blue","size":"{size}"}}],"shop":{shop}}}"#);

@@ -41,7 +41,7 @@ fn indexed_names<'a>(indexes: impl IntoIterator<Item = &'a DeclaredIndex>) -> Ve
         indexes.into_iter().flat_map(|index| index.definition.leading().iter().chain([&index.definition]));
     for path in definitions.flat_map(IndexDefinition::paths) {
         let IndexPath::Nodes { parents, node, .. } = path else { continue };
-        let parent = parents.last().map(|parent| (parent, Kept::PLACE));
+        let parent = parents.last().filter(|parent| !parent.is_any_root()).map(|parent| (parent, Kept::PLACE));
         for (name, kept) in parent.into_iter().chain([(&node.name, Kept::value(node.is_attribute))]) {
             if !names.iter().any(|known| *known.local == *name.local && known.kept == kept) {
                 names.push(KeptName { local: name.local.as_str().into(), kept });

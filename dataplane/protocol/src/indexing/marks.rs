@@ -24,7 +24,7 @@ impl<'a> OwnedNode<'a> {
     /// `None` if the index does not use [`Mark::Missing`].
     pub fn of(index: &'a DeclaredIndex) -> Option<Self> {
         let [IndexPath::Nodes { parents, node, .. }] = index.definition.paths() else { return None };
-        let owner = parents.last().filter(|_| has_marks(index))?;
+        let owner = parents.last().filter(|owner| has_marks(index) && !owner.is_any_root())?;
         let is_usual = node.name.uri.is_empty() || !node.is_attribute && node.name.uri == owner.uri;
         is_usual.then_some(Self { owner, node: &node.name, is_attribute: node.is_attribute })
     }

@@ -25,11 +25,12 @@ use phoenixmldb_store::DecodeError;
 use phoenixmldb_store::posting::{ClaimedValue, Posting, Postings};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{
-    DeclaredIndex, IndexKey, IndexPath, IndexType, KeyName, MapContainer, Metadata, ValueDirectory,
+    DeclaredIndex, IndexKey, IndexPath, IndexType, KeyName, KeyStep, MapContainer, Metadata, ValueDirectory,
 };
 use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::json_escapes::Unescaper;
 use phoenixmldb_xdm::json_values::{JsonValue, JsonValues};
+use phoenixmldb_xdm::types::NameTest;
 use phoenixmldb_xdm::{EventSink, QName, SinkError, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
@@ -43,6 +44,16 @@ const SCHEMA_INSTANCE: &str = "http://www.w3.org/2001/XMLSchema-instance";
 #[must_use]
 pub fn has_name(name: &QName, wanted: &KeyName) -> bool {
     *name.local == *wanted.local && *name.uri == *wanted.uri
+}
+
+/// A step in the type of the query engine.
+#[must_use]
+pub fn name_test(step: &KeyStep) -> NameTest {
+    match step {
+        KeyStep::Any => NameTest::Any,
+        KeyStep::Local(local) => NameTest::Local(local.as_str().into()),
+        KeyStep::Name(name) => NameTest::Name(QName::new("", name.uri.as_str(), name.local.as_str())),
+    }
 }
 
 /// The error of a block that cannot be decoded while its values are looked for.
@@ -176,10 +187,21 @@ fn has_all(path: &IndexPath, condition: &Condition, is_loose: bool) -> bool {
                 && node.is_attribute == condition.is_attribute
                 && *condition.name.local == *node.name.local
                 && (condition.any_namespace || fits(&condition.name, &node.name, is_loose))
-                && is_inside(parents, condition.parents.iter(), is_loose)
-                && (!is_rooted || condition.is_rooted && condition.parents.len() == parents.len())
+                && if parents.first().is_some_and(KeyName::is_any_root) {
+                    condition.route.as_deref().is_some_and(|route| leads_through(route, parents, is_loose))
+                } else {
+                    is_inside(parents, condition.parents.iter(), is_loose)
+                        && (!is_rooted || condition.is_rooted && condition.parents.len() == parents.len())
+                }
         }
     }
+}
+
+/// Whether all steps of a route but the last select only these elements, of which the first is any root.
+fn leads_through(route: &[NameTest], parents: &[KeyName], is_loose: bool) -> bool {
+    let is_named =
+        |(test, parent): (&NameTest, _)| matches!(test, NameTest::Name(name) if fits(name, parent, is_loose));
+    route.len() == parents.len() + 1 && route.iter().zip(parents).skip(1).all(is_named)
 }
 
 /// Whether an element or attribute, in any namespace, is at a path. `around` has the names of its ancestors, the nearest first.
@@ -203,7 +225,7 @@ fn is_inside<'a>(parents: &[KeyName], mut around: impl Iterator<Item = &'a QName
 
 /// With `is_loose`, a name without a namespace stands for that name in any namespace.
 fn fits(name: &QName, step: &KeyName, is_loose: bool) -> bool {
-    has_name(name, step) || is_loose && step.uri.is_empty() && *name.local == *step.local
+    has_name(name, step) || step.is_any_root() || is_loose && step.uri.is_empty() && *name.local == *step.local
 }
 
 /// The indexes for which a write carries entries.

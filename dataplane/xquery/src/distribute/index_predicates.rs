@@ -26,6 +26,7 @@ use crate::limits::{
     CONDITION_COPIES_BYTES_MAX, CONDITION_MEMORY_BYTES_MAX, CONDITION_STEPS_MAX, CONDITION_VALUES_MAX,
 };
 use phoenixmldb_xdm::atomic::{Atomic, Moment};
+use phoenixmldb_xdm::types::NameTest;
 use phoenixmldb_xdm::{Item, QName, QueryBudget, Sequence, ValueRange};
 use std::sync::Arc;
 
@@ -46,6 +47,8 @@ pub struct Condition {
     pub parents: Vec<QName>,
     /// Whether `parents` reaches the root of the document.
     pub is_rooted: bool,
+    /// The test of every step from the document node to the node, if the query has no gap. Unlike `parents`, it can have wildcards.
+    pub route: Option<Vec<NameTest>>,
     /// The value is in the document's metadata, and the local name is its key.
     pub is_metadata: bool,
     /// What the value is compared as. Dates, times and booleans are numbers, see [`super::typed_values`].
@@ -73,6 +76,7 @@ impl Condition {
             is_text_node: place.kind == Kind::Text,
             parents: place.parents.clone(),
             is_rooted: place.is_rooted,
+            route: place.route.clone(),
             is_metadata: place.kind == Kind::Metadata,
             compared_as,
             values,

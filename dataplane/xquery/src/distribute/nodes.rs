@@ -87,7 +87,7 @@ pub(super) enum Kind {
 }
 
 /// Where nodes are in a document. The default is anywhere.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Place {
     pub(super) kind: Kind,
     pub(super) name: Option<QName>,
@@ -97,16 +97,38 @@ pub(super) struct Place {
     pub(super) parents: Vec<QName>,
     /// Whether `parents` reaches the root.
     pub(super) is_rooted: bool,
+    /// The test of every step from the document node, if all are child or attribute steps. Unlike `parents`, it can have wildcards.
+    pub(super) route: Option<Vec<NameTest>>,
 }
+
+/// Ignores the routes, so that `a/*/b = 1 or a//b = 2` is still one requirement. [`Place::union`] reconciles them.
+impl PartialEq for Place {
+    fn eq(&self, other: &Self) -> bool {
+        (self.kind, &self.name, self.any_namespace, &self.parents, self.is_rooted)
+            == (other.kind, &other.name, other.any_namespace, &other.parents, other.is_rooted)
+    }
+}
+
+impl Eq for Place {}
 
 impl Place {
     pub(super) fn document() -> Self {
-        Self { kind: Kind::Document, ..Self::default() }
+        Self { kind: Kind::Document, route: Some(Vec::new()), ..Self::default() }
     }
 
     pub(super) fn step(&self, axis: Axis, test: &StepTest) -> Self {
+        if axis == Axis::SelfNode && self.name.is_some() {
+            return self.clone();
+        }
+        let is_downwards = matches!(axis, Axis::Child | Axis::Attribute);
+        let above = self.route.as_ref().filter(|route| is_downwards && route.len() <= CONDITION_PARENTS_MAX);
+        let route = above.zip(name_test(axis, test)).map(|(above, test)| above.iter().chain([test]).cloned().collect());
+        let found = self.named_step(axis, test);
+        if found.kind == Kind::Text { found } else { Self { route, ..found } }
+    }
+
+    fn named_step(&self, axis: Axis, test: &StepTest) -> Self {
         let (name, any_namespace) = match name_test(axis, test) {
-            _ if axis == Axis::SelfNode && self.name.is_some() => return self.clone(),
             Some(NameTest::Name(name)) => (expanded(name), false),
             Some(NameTest::Local(local)) => (QName::local(local.clone()), true),
             None if matches!(test, StepTest::Kind(KindTest::Text)) => return self.text_nodes(axis),
@@ -148,9 +170,12 @@ impl Place {
     }
 
     /// A place that includes both.
-    fn union(mut self, other: &Self) -> Self {
+    pub(super) fn union(mut self, other: &Self) -> Self {
+        let either = |(own, theirs): (NameTest, &NameTest)| if own == *theirs { own } else { NameTest::Any };
+        let routes = self.route.take().zip(other.route.as_ref()).filter(|(own, theirs)| own.len() == theirs.len());
+        self.route = routes.map(|(own, theirs)| own.into_iter().zip(theirs).map(either).collect());
         if (self.kind, &self.name, self.any_namespace) != (other.kind, &other.name, other.any_namespace) {
-            return Self::default();
+            return Self { route: self.route, ..Self::default() };
         }
         self.is_rooted &= other.is_rooted && self.parents == other.parents;
         let common = self.parents.iter().zip(&other.parents).take_while(|(one, other)| one == other).count();
@@ -432,7 +457,8 @@ impl Scope {
         };
         let mut found = self.nodes_at(from.place.step(axis, test));
         if leads_to_root_element(step) {
-            found.place = Place { kind: Kind::Element, is_rooted: true, ..Place::default() };
+            found.place =
+                Place { kind: Kind::Element, is_rooted: true, route: Some(vec![NameTest::Any]), ..Place::default() };
         }
         let is_attribute = found.place.kind == Kind::Attribute && !found.place.any_namespace;
         found.is_single = from.is_single && (is_attribute || predicates.iter().any(is_position));

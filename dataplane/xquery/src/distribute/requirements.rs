@@ -132,6 +132,7 @@ impl Required {
             let Some(other) = alike.min_by_key(|other| other.alternatives.iter().any(Vec::is_empty)) else {
                 return false;
             };
+            known.place = std::mem::take(&mut known.place).union(&other.place);
             add_missing(&mut known.alternatives, &other.alternatives);
             add_missing(&mut known.waivers, &other.waivers);
             known.identity = known.identity.filter(|_| known.identity == other.identity);

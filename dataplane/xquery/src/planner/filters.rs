@@ -152,7 +152,7 @@ impl Links {
             plan = match &plan.op {
                 Op::Path(Some(base), steps) => {
                     for step in steps.iter().rev() {
-                        let Step::Axis { axis, test: StepTest::Name(NameTest::Name(name)), .. } = step else {
+                        let Step::Axis { axis, test: StepTest::Name(name), .. } = step else {
                             return None;
                         };
                         names.push((*axis, name.clone()));
@@ -169,10 +169,9 @@ impl Links {
             };
         }
         names.reverse();
-        let attribute = names.pop_if(|(axis, _)| *axis == Axis::Attribute).map(|(_, name)| name);
-        let elements =
-            names.into_iter().map(|(axis, name)| (axis == Axis::Child).then_some(name)).collect::<Option<_>>()?;
-        Some((plan, KeyPath { elements, attribute }))
+        let is_attribute = names.last().is_some_and(|(axis, _)| *axis == Axis::Attribute);
+        let is_downwards = names.iter().rev().skip(is_attribute.into()).all(|(axis, _)| *axis == Axis::Child);
+        is_downwards.then(|| (plan, KeyPath { steps: names.into_iter().map(|(_, name)| name).collect(), is_attribute }))
     }
 }
 

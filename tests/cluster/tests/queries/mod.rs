@@ -16,6 +16,7 @@ async fn queries_are_complete_and_ask_only_for_what_they_need() {
     let servers = &Servers::steady(SHARDS, &[]).await;
     // First, because it counts the requests of each shard, and deleted containers cause some.
     servers.step(shard_keys::documents_with_the_same_shard_key_share_a_shard(servers)).await;
+    servers.step(shard_keys::two_document_types_share_a_key_and_a_unique_index(servers)).await;
     servers.step(results::queries_over_all_shards_are_complete_and_ordered(servers)).await;
     servers.step(filtered::the_shards_send_only_the_documents_that_a_query_needs(servers)).await;
     servers.step(ranking::scores_depend_only_on_the_documents_that_a_query_sees(servers)).await;

@@ -180,3 +180,32 @@ pub(super) async fn documents_with_the_same_shard_key_share_a_shard(servers: &Se
     assert_eq!(Vec::from_iter(seen.unwrap().items.into_iter().map(|item| item.text)), ["140", "D7"]);
     txn.rollback().await.unwrap();
 }
+
+pub(super) async fn two_document_types_share_a_key_and_a_unique_index(servers: &Servers) {
+    let (client, at) = (&servers.client, servers.endpoints());
+    let run = |line: &str| ok(&cli(&at, &Vec::from_iter(line.split('|'))));
+    run("container|create|billing|--namespace|b=urn:b|--shard-key-path|/*/b:Customer").clear();
+    assert_eq!(run("index|create|billing|/*/b:ID|--unique"), "index /*/b:ID of billing is complete\n");
+    assert!(run("container|info|billing").contains("Shard key: /*/b:Customer\nIndexes: /*/b:ID unique\n"));
+    let put = async |root: &str, uri: &str, id: u32| {
+        let text = format!(
+            "<{root} xmlns='urn:{root}' xmlns:b='{uri}'><b:ID>{id}</b:ID><b:Customer>c{}</b:Customer></{root}>",
+            id % 3
+        );
+        client.put_document("billing", &format!("{root}{id}"), text).await
+    };
+    for id in 0..9 {
+        put(if id < 5 { "Invoice" } else { "CreditNote" }, "urn:b", id).await.unwrap();
+    }
+    assert_eq!(code_and_message(&put("CreditNote", "urn:b", 1).await.unwrap_err()).0, Code::UniqueViolation);
+    let (code, message) = code_and_message(&put("Invoice", "urn:other", 20).await.unwrap_err());
+    assert!(code == Code::ShardKeyMissing && message.contains(r#"in the namespace "urn:other""#), "{message}");
+
+    for (root, count) in [("*", "3"), ("Q{urn:Invoice}Invoice", "2")] {
+        let result = client.query(&format!("count(collection('billing')/{root}[b:Customer = 'c1'])")).await.unwrap();
+        assert_eq!((&*result.items[0].text, result.summary.shards_queried), (count, 1), "{root}");
+    }
+    assert_eq!(run("query|--shard-key|c1|sum(collection('billing')//b:ID)"), "12\n");
+    run("index|drop|billing|/*/b:ID").clear();
+    assert_eq!(run("index|ls|billing"), "no indexes\n");
+}

@@ -10,8 +10,9 @@ use tokio::time::{sleep, timeout};
 
 async fn check_description(cluster: &Cluster) {
     let request = DescribeRequest { container: CONTAINER, ..DescribeRequest::default() };
-    let (description, _) = eventually(|| async { cluster.through("node1").describe(request, LIMIT).await.ok() }).await;
-    let paths = Vec::from_iter(description.paths.iter().map(|path| (&*path.path, path.count, path.documents)));
+    let (described, _) = eventually(|| async { cluster.through("node1").describe(request, LIMIT).await.ok() }).await;
+    let paths =
+        Vec::from_iter(described.description.paths.iter().map(|path| (&*path.path, path.count, path.documents)));
     let all = u64::from(DOCUMENTS);
     assert_eq!(paths, [("/o", all, all)]);
 }

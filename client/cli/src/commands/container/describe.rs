@@ -1,11 +1,41 @@
-//! `container describe`: the paths of a container, with their counts and values.
+//! `container describe`: the paths or element names of a container, with their counts and values.
 
+use super::element_names;
 use crate::error::CliError;
 use crate::output::{Out, shown};
 use crate::table::table;
-use phoenixmldb_client::v1::{DescribeContainerResponse, HistogramBucket, PathDescription, ValueCount};
+use phoenixmldb_client::Client;
+use phoenixmldb_client::v1::{
+    DescribeContainerRequest, DescribeContainerResponse, DescriptionView, HistogramBucket, PathDescription, ValueCount,
+};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_xquery::syntax::string_literal;
+
+#[derive(clap::Args)]
+pub(crate) struct DescribeFlags {
+    /// Describe only documents whose names begin with this
+    #[arg(long)]
+    pub(crate) prefix: Option<String>,
+    /// Describe only the elements at this path, such as /article/front, and what is below them
+    #[arg(long)]
+    path: Option<String>,
+    /// List paths, or element names [default: paths with --json or --depth, otherwise auto]
+    #[arg(long, value_enum)]
+    view: Option<View>,
+    /// Show only paths of at most this many steps
+    #[arg(long, value_name = "STEPS", value_parser = clap::value_parser!(u32).range(1..))]
+    depth: Option<u32>,
+}
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum View {
+    /// One row for each path
+    Paths,
+    /// One row for each element name
+    Names,
+    /// Names if there are more than 300 paths and far fewer names
+    Auto,
+}
 
 /// How much of its values a row shows.
 #[derive(Clone, Copy)]
@@ -25,7 +55,7 @@ fn abridged(value: &str, room: Room) -> String {
     shown(&text.replace(['\n', '\r', '\t'], " ")).into_owned()
 }
 
-fn figure(path: &PathDescription, field: &str, number: u64) -> String {
+pub(super) fn figure(path: &PathDescription, field: &str, number: u64) -> String {
     if path.estimated.iter().any(|name| name == field) { format!("~{number}") } else { number.to_string() }
 }
 
@@ -42,7 +72,7 @@ fn frequent(path: &PathDescription, field: &str, all: &[ValueCount], room: Room)
 }
 
 /// A range says most about numbers and dates, and the frequent values about the rest.
-fn values(path: &PathDescription, is_wide: bool) -> String {
+pub(super) fn values(path: &PathDescription, is_wide: bool) -> String {
     let room = if is_wide { WIDE } else { NARROW };
     let mut parts = Vec::new();
     if !path.names.is_empty() {
@@ -51,6 +81,8 @@ fn values(path: &PathDescription, is_wide: bool) -> String {
     }
     let range = path.range.as_ref().filter(|range| range.min != range.max && (is_wide || range.r#type != "string"));
     if let Some(range) = range {
+        // The offset of a time is at its end.
+        let room = if range.r#type == "date" { WIDE } else { room };
         let text =
             format!("{} to {} {}", abridged(&range.min, room), abridged(&range.max, room), bars(&range.histogram));
         parts.push(text.trim_end().to_owned());
@@ -61,15 +93,20 @@ fn values(path: &PathDescription, is_wide: bool) -> String {
     if path.long_values > 0 {
         parts.push(format!("{} long", path.long_values));
     }
-    if path.truncated {
+    if path.truncated && path.parents.is_empty() {
         parts.push("deeper paths omitted".to_owned());
     }
     parts.join("; ")
 }
 
-fn row(path: &PathDescription, is_wide: bool) -> Vec<String> {
-    let step = path.path.rsplit('/').next().unwrap_or_default();
-    let indented = || format!("{}{step}", "  ".repeat(path.depth.saturating_sub(1) as usize));
+pub(super) fn last_step(path: &PathDescription) -> &str {
+    path.path.rsplit('/').next().unwrap_or_default()
+}
+
+/// `top` is the depth of the first row.
+fn row(path: &PathDescription, top: u32, is_wide: bool) -> Vec<String> {
+    let step = if path.depth == top { path.path.trim_start_matches('/') } else { last_step(path) };
+    let indented = || format!("{}{step}", "  ".repeat(path.depth.saturating_sub(top) as usize));
     let types = match &path.types[..] {
         [only] => only.value.clone(),
         all => Vec::from_iter(all.iter().map(|it| format!("{} {}", it.value, it.count))).join(", "),
@@ -90,7 +127,12 @@ fn row(path: &PathDescription, is_wide: bool) -> Vec<String> {
 
 fn text(description: &DescribeContainerResponse, is_wide: bool) -> String {
     let DescribeContainerResponse { documents, namespaces, paths, .. } = description;
-    let mut lines = vec![format!("{}, {}", plural(*documents as usize, "document"), plural(paths.len(), "path"))];
+    let is_by_name = description.view() == DescriptionView::Names;
+    let listed = match is_by_name {
+        true => plural(paths.iter().filter(|path| !path.attribute).count(), "element name"),
+        false => plural(paths.len(), "path"),
+    };
+    let mut lines = vec![format!("{}, {listed}", plural(*documents as usize, "document"))];
     for (prefix, uri) in namespaces {
         let uri = string_literal(uri).replace('\n', "&#10;");
         let uri = shown(&uri);
@@ -99,30 +141,59 @@ fn text(description: &DescribeContainerResponse, is_wide: bool) -> String {
             _ => format!("declare namespace {} = {uri};", shown(prefix)),
         });
     }
-    if !paths.is_empty() {
+    if is_by_name && !paths.is_empty() {
+        lines.push(format!("\n{}", table(&element_names::rows(paths, is_wide)).trim_end()));
+    } else if let Some(top) = paths.first() {
         let header = ["PATH", "COUNT", "DOCUMENTS", "PER PARENT", "DISTINCT", "TYPES", "VALUES"].map(str::to_owned);
-        let rows = Vec::from_iter([header.to_vec()].into_iter().chain(paths.iter().map(|path| row(path, is_wide))));
+        let rows =
+            Vec::from_iter([header.to_vec()].into_iter().chain(paths.iter().map(|path| row(path, top.depth, is_wide))));
         lines.push(format!("\n{}", table(&rows).trim_end()));
     }
     if paths.iter().any(|path| !path.estimated.is_empty()) {
         lines.push("\nFigures with ~ are estimates; all others are exact.".to_owned());
     }
+    if is_by_name && !is_wide && !paths.is_empty() {
+        lines.push(
+            "\n-o wide shows all parents, attributes and children; --view paths and --path show the paths.".to_owned(),
+        );
+    }
     lines.join("\n")
 }
 
 /// Removes the paths below `depth`, and marks their parents. A path directly precedes those below it.
-pub(super) fn prune(paths: &mut Vec<PathDescription>, depth: u32) {
+fn prune(paths: &mut Vec<PathDescription>, depth: u32) {
     for next in 1..paths.len() {
         paths[next - 1].truncated |= paths[next].depth > depth;
     }
     paths.retain(|path| path.depth <= depth);
 }
 
-pub(super) fn show(out: &Out, description: &DescribeContainerResponse) -> Result<(), CliError> {
+pub(crate) async fn run(out: &Out, client: &Client, container: String, flags: DescribeFlags) -> Result<(), CliError> {
+    let DescribeFlags { prefix, path, view, depth } = flags;
+    // A program needs a shape that does not depend on the data.
+    let view = match view.unwrap_or(if out.json() || depth.is_some() { View::Paths } else { View::Auto }) {
+        View::Paths => DescriptionView::Paths,
+        View::Names => DescriptionView::Names,
+        View::Auto => DescriptionView::Auto,
+    };
+    let (prefix, path) = (prefix.unwrap_or_default(), path.unwrap_or_default());
+    let request = DescribeContainerRequest { container, prefix, path: path.clone(), view: view.into() };
+    let mut description = client.describe_container_with(request).await?;
+    if description.paths.is_empty() && !path.is_empty() {
+        out.note(&format!("note: no document has an element at {}", shown(&path)));
+    }
+    match depth {
+        // An attribute is a part of its element's row.
+        Some(depth) if description.view() == DescriptionView::Names => {
+            description.paths.retain(|name| name.depth <= depth.saturating_add(name.attribute.into()));
+        }
+        Some(depth) => prune(&mut description.paths, depth),
+        None => {}
+    }
     if out.json() {
         return out.value("ContainerDescription", &description.to_json());
     }
-    out.text(&format!("{}\n", text(description, out.wide())))
+    out.text(&format!("{}\n", text(&description, out.wide())))
 }
 
 #[cfg(test)]
@@ -174,9 +245,9 @@ mod tests {
         let expected = r#"9 documents, 2 paths
 declare namespace t = "urn:t";
 
-PATH     COUNT  DOCUMENTS  PER PARENT  DISTINCT  TYPES               VALUES
-  @name  10     9          0-2         ~2        string              a \u{1b}[2J (~4)
-  mass   10     9          0-2         2         integer 9, empty 1  1 to 3 █·▁
+PATH            COUNT  DOCUMENTS  PER PARENT  DISTINCT  TYPES               VALUES
+t:planet/@name  10     9          0-2         ~2        string              a \u{1b}[2J (~4)
+t:planet/mass   10     9          0-2         2         integer 9, empty 1  1 to 3 █·▁
 
 Figures with ~ are estimates; all others are exact."#;
         assert_eq!(text(&description, false), expected);

@@ -1,6 +1,7 @@
 //! `container`: creates, lists, shows, configures, validates, renames and deletes containers.
 
-mod describe;
+pub(super) mod describe;
+mod element_names;
 mod limits;
 mod local_schema;
 mod mistakes;
@@ -17,6 +18,7 @@ use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
 use crate::table::table;
+use describe::DescribeFlags;
 use local_schema::with_upload_advice;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::documents::UpdateOptions;
@@ -26,6 +28,7 @@ use phoenixmldb_client::v1::{
     GetContainerResponse, RulesChange, ValidationMode,
 };
 use phoenixmldb_types::units::{period_ms, period_text};
+use phoenixmldb_types::with_prefixes;
 use rule_flags::{RemovalFlags, RuleFlags};
 use serde_json::json;
 
@@ -52,7 +55,7 @@ Examples:
         /// Discard whitespace-only text nodes when parsing
         #[arg(long)]
         strip_whitespace: bool,
-        /// Shard by the value at this path, such as /order/customerId or /order/@customer, instead of by document name
+        /// Shard by the value at this path, such as /order/customerId, /order/@customer or /*/b:Buyer, instead of by document name
         #[arg(long, default_value = "", value_name = "PATH", value_parser = crate::output::printable)]
         shard_key_path: String,
         /// Index the values of an element (total) or attribute (@status); repeatable
@@ -90,21 +93,18 @@ Examples:
         #[arg(long)]
         shards: bool,
     },
-    /// List the paths in a container's documents, with their counts, types and values
+    /// List the paths or element names in a container's documents, with their counts, types and values
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster container describe orders
   phoenixmldb-cluster container describe orders -o wide
+  phoenixmldb-cluster container describe articles --path /article/front --view paths
   phoenixmldb-cluster container describe orders --prefix 2026/ --json")]
     Describe {
         /// Container name
         name: String,
-        /// Describe only documents whose names begin with this
-        #[arg(long)]
-        prefix: Option<String>,
-        /// Show only paths of at most this many steps
-        #[arg(long, value_name = "STEPS", value_parser = clap::value_parser!(u32).range(1..))]
-        depth: Option<u32>,
+        #[command(flatten)]
+        flags: DescribeFlags,
     },
     /// Change a container's schemas, default namespaces, history or expiry
     #[command(after_help = "\
@@ -245,13 +245,7 @@ impl Command for Container {
             Self::Ls { deleted: true } => mistakes::list_deleted(&out, &client).await?,
             Self::Ls { deleted: false } => return list_containers(&out, &client, Reads::Auto).await,
             Self::Info { name, shards } => info(&out, &client, &name, shards).await?,
-            Self::Describe { name, prefix, depth } => {
-                let mut description = client.describe_container(&name, &prefix.unwrap_or_default()).await?;
-                if let Some(depth) = depth {
-                    describe::prune(&mut description.paths, depth);
-                }
-                describe::show(&out, &description)?;
-            }
+            Self::Describe { name, flags } => describe::run(&out, &client, name, flags).await?,
             Self::Validate { name, prefix, start_after, summary } => {
                 let (prefix, after) = (prefix.unwrap_or_default(), start_after.unwrap_or_default());
                 return validate::run(&out, &client, &name, &prefix, after, summary.then(Default::default)).await;
@@ -399,8 +393,12 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
         found.documents,
         found.bytes,
         if strip { "stripped" } else { "preserved" },
-        path.as_deref().unwrap_or("none, sharded by name"),
-        if options.indexes.is_empty() { "none".to_owned() } else { options.indexes.join(", ") },
+        path.map_or_else(|| "none, sharded by name".to_owned(), |path| with_prefixes(&path, &rules.namespaces)),
+        if options.indexes.is_empty() {
+            "none".to_owned()
+        } else {
+            with_prefixes(&options.indexes.join(", "), &rules.namespaces)
+        },
         time(found.created_ms),
     ))?;
     if is_compact {

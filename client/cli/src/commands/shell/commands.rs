@@ -1,5 +1,6 @@
 //! The backslash commands of the shell: their grammar and their help.
 
+use crate::commands::container::describe::DescribeFlags;
 use crate::commands::txn::Isolation;
 use crate::error::CliError;
 use crate::output::{Output, printable};
@@ -11,6 +12,7 @@ pub(super) const HELP: &str = r"End a query with a semicolon. Tab completes, and
 
 \use [CONTAINER]          Set the default container, for collection() and paths such as //order
 \ls [CONTAINER [PREFIX]]  List containers or documents
+\describe [CONTAINER]     List its paths or element names; takes --path, --view, --prefix and --depth
 \output [FORMAT]          Print results as table, json, csv, text, xml, html, xhtml or adaptive
 \timing [on|off]          Print the elapsed time of each query and commit
 \explain                  Show the plan of the last query
@@ -32,6 +34,11 @@ pub(super) enum ShellCommand {
         container: Option<String>,
         #[arg(default_value = "")]
         prefix: String,
+    },
+    Describe {
+        container: Option<String>,
+        #[command(flatten)]
+        flags: DescribeFlags,
     },
     Output {
         format: Option<Output>,

@@ -3,6 +3,7 @@
 use super::commands::{HELP, ShellCommand, Switch};
 use super::statements::Statement;
 use super::transaction::{State, is_fatal};
+use crate::commands::container::describe;
 use crate::commands::ls::{list_containers, list_documents};
 use crate::commands::query::remote::{Failure, Mode, Progress, Remote, Style};
 use crate::commands::query::{Source, diagnosed};
@@ -185,6 +186,16 @@ impl Session {
             ShellCommand::Ls { container: Some(container), prefix } => {
                 let options = ListOptions { prefix, ..ListOptions::default() };
                 return list_documents(&self.out, &self.client, &container, options).await;
+            }
+            ShellCommand::Describe { container, mut flags } => {
+                let path = container.unwrap_or_else(|| self.settings.container.clone());
+                let path = path.trim_matches('/');
+                let (container, folder) = path.split_once('/').unwrap_or((path, ""));
+                if container.is_empty() {
+                    return Err(CliError::usage("there is no default container").next("\\describe CONTAINER"));
+                }
+                flags.prefix = flags.prefix.or_else(|| (!folder.is_empty()).then(|| format!("{folder}/")));
+                describe::run(&self.out, &self.client, container.to_owned(), flags).await?;
             }
             ShellCommand::Output { format } => self.settings.output = format,
             ShellCommand::Timing { state } => {

@@ -123,7 +123,7 @@ impl Absent<'_> {
         }
         let (_, last) = self.local.rsplit_once('.')?;
         let slashed = self.local.replace('.', "/");
-        let ends = below.iter().filter(|index| self.path(**index).local == last);
+        let ends = below.iter().filter(|index| self.path(**index).local == last && !self.path(**index).is_by_name);
         ends.take(HINTED_NAMES_MAX * HINTED_NAMES_MAX).find_map(|index| {
             let has_path = outline.steps(&[], *index).replace("/_/", "/").ends_with(&slashed);
             let top = std::iter::successors(Some(*index), |index| Some(self.path(*index).parent))

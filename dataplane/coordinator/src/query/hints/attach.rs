@@ -17,7 +17,7 @@ use phoenixmldb_protocol::error::{CoordinatorError, byte_offset, line_and_column
 use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_protocol::uris::without_scheme;
 use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
-use phoenixmldb_types::{ContainerName, Feature, MapContainer};
+use phoenixmldb_types::{ContainerName, Feature, MapContainer, SubtreePath};
 use phoenixmldb_xdm::Atomic;
 use phoenixmldb_xdm::error::Cause;
 use phoenixmldb_xquery::syntax::ast::Span;
@@ -227,9 +227,13 @@ impl Analysis {
             let _slot = coordinator.admit("hints", limit).await.ok()?;
             let started = Instant::now();
             let key = Key { container: container.id, prefix };
-            let summary = Box::pin(coordinator.summarize(container, &key.prefix, started + limit));
-            let description = timeout_at(started + limit, summary).await.ok().and_then(Result::ok);
-            let outline = description.map(|(description, _)| Arc::new(Outline::new(description)));
+            let outlined = async {
+                let all = SubtreePath::default();
+                let (structure, _) =
+                    coordinator.summarize(&container, &key.prefix, &all, started + limit).await.ok()?;
+                run_engine(move || Arc::new(Outline::new(structure))).await.ok()
+            };
+            let outline = timeout_at(started + limit, Box::pin(outlined)).await.ok().flatten();
             coordinator.outline_cache().put(key, outline.clone(), started.elapsed());
             drop(permit);
             outline

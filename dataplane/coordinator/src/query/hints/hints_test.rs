@@ -7,8 +7,7 @@ use crate::query::hints::walk::examine;
 use phoenixmldb_structure::Collector;
 use phoenixmldb_xdm::error::Cause;
 use phoenixmldb_xdm::{ParseOptions, json, parse_into};
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 const XML: [&str; 2] = [
     "<planet id='07'><name>a</name><name>b</name><mass>9</mass><year>1999</year><x xmlns='urn:x'/><moon><size>1</size></moon></planet>",
@@ -16,8 +15,8 @@ const XML: [&str; 2] = [
 ];
 
 const JSON: [&str; 2] = [
-    r#"{"tags":["a","b"],"n":[1,2],"ok":false,"yes":true,"to":{"city":"X"},"from":{"city":"Y","zip":"2"},"none":[],"v":9,"mix":"a"}"#,
-    r#"{"tags":["c"],"n":[],"ok":true,"unit price":1,"v":10,"mix":["a","b"]}"#,
+    r#"{"tags":["a","b"],"n":[1,2],"ok":false,"yes":true,"to":{"city":"X"},"from":{"city":"Y","zip":"2"},"none":[],"v":9,"mix":"a","price":"9.5","code":"09","at":"2026-01-01T10:00:00+09:00","utc":"2026-01-01T10:00:00Z"}"#,
+    r#"{"tags":["c"],"n":[],"ok":true,"unit price":1,"v":10,"mix":["a","b"],"price":"10","code":"10","at":"2026-01-01T05:00:00Z","utc":"2026-01-01T05:00:00Z"}"#,
 ];
 
 fn outline<T: AsRef<str>>(documents: &[T]) -> Arc<Outline> {
@@ -29,8 +28,14 @@ fn outline<T: AsRef<str>>(documents: &[T]) -> Arc<Outline> {
             json::parse_json_into(text.as_bytes(), &mut collector).unwrap();
         }
     }
-    Arc::new(Outline::new(collector.finish().describe(&BTreeMap::new())))
+    Arc::new(Outline::new(collector.finish()))
 }
+
+/// Its paths end before `leaf`.
+static DEEP: LazyLock<Arc<Outline>> = LazyLock::new(|| {
+    let inner = "<leaf ref='1'>9</leaf><leaf>10</leaf><math xmlns='urn:m'/>";
+    outline(&[format!("<doc><title/>{}{inner}{}</doc>", "<sec>".repeat(80), "</sec>".repeat(80))])
+});
 
 fn findings(query: &str) -> Vec<Finding> {
     let wide = format!("<w>{}</w>", Vec::from_iter((0..300).map(|number| format!("<k{number}/>"))).concat());
@@ -38,6 +43,7 @@ fn findings(query: &str) -> Vec<Finding> {
         ("x", outline(&XML)),
         ("j", outline(&JSON)),
         ("tei", outline(&["<TEI xmlns='urn:tei'><p/></TEI>"])),
+        ("deep", DEEP.clone()),
         ("wide", outline(&[wide])),
         ("empty", outline::<&str>(&[])),
     ];
@@ -74,6 +80,18 @@ fn a_probable_mistake_gets_one_hint_with_the_right_spelling() {
         ("for $p in $P order by $p/mass[1] descending return $p", "write number($p/mass[1])"),
         ("for $p in $P group by $m := $p/mass order by $m return $m", "write number($m)"),
         ("sort($P/mass)", "STRING_ORDER"),
+        ("for $m in $M order by $m/price return $m", "STRING_ORDER: price contains numbers in JSON strings"),
+        (
+            "sort($M/at)",
+            "different offsets, but is sorted as text; write sort(collection('j')/map/at, (), xs:dateTime#1)",
+        ),
+        ("collection('deep')//titel", "did you mean title?"),
+        ("collection('deep')/doc/sec//laef", "did you mean leaf?"),
+        ("collection('deep')//leaf/@reff", "did you mean @ref?"),
+        ("collection('deep')//math", "where it is in the namespace urn:m"),
+        ("collection('deep')/doc/leaf", "did you mean descendant::leaf?"),
+        ("collection('deep')/doc/sec//title", "title matches nothing"),
+        ("sort(collection('deep')//leaf)", "STRING_ORDER"),
     ] {
         let found = hints(query);
         assert!(matches!(&found[..], [only] if only.contains(expected)), "{query}: {found:?}");
@@ -97,7 +115,8 @@ fn a_query_that_may_be_right_gets_no_hint() {
         "$M[mix/(_, .[not(_)]) = 'a'], $M[mix = 'a' or mix/_ = 'a']",
         "replace value of node $M/v with 1, replace value of node $M/tags with ()",
         "for $p in $P order by $p/year, $p/@id, number($p/mass[1]), string($p/mass[1]), $p/name[1] return $p",
-        "for $m in $M order by $m/v return $m",
+        "for $m in $M order by $m/v, $m/code, $m/utc, $m/to/city, xs:dateTime($m/at) return $m",
+        "collection('deep')//(doc, title/../sec, sec/sec/leaf/@ref, leaf/following-sibling::*:math, @ref/..)",
     ] {
         assert_eq!(hints(query), [""; 0], "{query}");
     }

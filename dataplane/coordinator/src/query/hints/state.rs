@@ -92,7 +92,7 @@ impl<'a> Walk<'a> {
         Some(Operand { nodes: nodes.clone(), span, text: text.map_or_else(|| nodes.name(), str::to_owned) })
     }
 
-    pub(super) fn sort(&mut self, key: &Operand<'a>, remedy: &str) {
+    pub(super) fn sort(&mut self, key: &Operand<'a>, remedy: impl Fn(&str) -> String) {
         self.report.findings.extend(key.as_sort_key(remedy).filter(|_| !self.has_collation));
     }
 

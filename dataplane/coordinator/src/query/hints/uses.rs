@@ -44,17 +44,25 @@ impl Operand<'_> {
         })
     }
 
-    /// `remedy` is the expression that sorts by number.
-    pub(super) fn as_sort_key(&self, remedy: &str) -> Option<Finding> {
+    /// `remedy` gives the expression that sorts by the results of a function.
+    pub(super) fn as_sort_key(&self, remedy: impl Fn(&str) -> String) -> Option<Finding> {
         let nodes = &self.nodes;
         let values = nodes.sum(|counts| counts.all - counts.empty);
         // A few values such as "n/a" do not make a path textual.
         let is_numeric = nodes.sum(|counts| counts.numbers) * 10 >= values * 9;
         let is_xml = nodes.iter().all(|path| !path.is_json);
-        (is_xml && is_numeric && nodes.iter().any(|path| path.sorts_differently)).then(|| {
-            let message = format!("{} contains numbers, but is sorted as text, so 10 precedes 9", nodes.name());
-            self.finding(Kind::StringOrder, message, format!("write {remedy}"))
-        })
+        let are_times = nodes.sum(|counts| counts.times) == values;
+        let (what, function) = if is_xml && is_numeric && nodes.iter().any(|path| path.sorts_differently) {
+            ("numbers, but is sorted as text, so 10 precedes 9", "number")
+        } else if nodes.iter().all(|path| path.is_json && path.has_numeric_strings) {
+            ("numbers in JSON strings, which are sorted as text, so \"10\" precedes \"9\"", "number")
+        } else if are_times && nodes.iter().any(|path| path.has_mixed_offsets) {
+            ("times with different offsets, but is sorted as text", "xs:dateTime")
+        } else {
+            return None;
+        };
+        let message = format!("{} contains {what}", nodes.name());
+        Some(self.finding(Kind::StringOrder, message, format!("write {}", remedy(function))))
     }
 
     pub(super) fn as_number(&self, is_aggregated: bool) -> Option<Finding> {

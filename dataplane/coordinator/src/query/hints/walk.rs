@@ -255,7 +255,7 @@ impl<'a> Walk<'a> {
                     for spec in specs {
                         let key = self.atomize(&spec.key, Use::Text, spec.key.span, context);
                         if let Some(key) = self.operand(&key, spec.key.span).filter(|_| spec.collation.is_none()) {
-                            self.sort(&key, &format!("number({})", key.text));
+                            self.sort(&key, |function| format!("{function}({})", key.text));
                         }
                     }
                 }
@@ -340,7 +340,7 @@ impl<'a> Walk<'a> {
             ("data" | "distinct-values", [input]) => input.clone().atomized(),
             ("sort", [input]) => {
                 if let Some(key) = self.operand(input, span) {
-                    self.sort(&key, &format!("sort({}, (), number#1)", key.text));
+                    self.sort(&key, |function| format!("sort({}, (), {function}#1)", key.text));
                 }
                 input.clone()
             }
