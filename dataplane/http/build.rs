@@ -2,32 +2,23 @@
 
 use std::error::Error;
 use std::fmt::Write;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::{env, fs};
+use walkdir::{DirEntry, WalkDir};
 
-fn collect(directory: &Path, files: &mut Vec<PathBuf>) -> Result<(), Box<dyn Error>> {
-    for entry in fs::read_dir(directory)? {
-        let path = entry?.path();
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        if name.starts_with('.') || name.ends_with(".md") {
-            continue;
-        }
-        if path.is_dir() {
-            collect(&path, files)?;
-        } else {
-            files.push(path);
-        }
-    }
-    Ok(())
+fn is_served(entry: &DirEntry) -> bool {
+    let name = entry.file_name().to_string_lossy();
+    !name.starts_with('.') && !name.ends_with(".md")
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=ui");
-    let mut files = Vec::new();
-    collect(Path::new("ui"), &mut files)?;
-    files.sort();
     let mut table = String::from("&[\n");
-    for file in files {
+    for entry in WalkDir::new("ui").sort_by_file_name().into_iter().filter_entry(is_served) {
+        let file = entry?.into_path();
+        if file.is_dir() {
+            continue;
+        }
         let name = file.strip_prefix("ui")?.to_str().ok_or("a file name in ui/ is not UTF-8")?;
         writeln!(table, "({name:?}, include_bytes!(concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/ui/\", {name:?}))),")?;
     }

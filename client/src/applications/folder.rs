@@ -12,6 +12,7 @@ use phoenixmldb_types::Code;
 use sha2::{Digest, Sha256};
 use std::fmt;
 use std::path::{Component, Path, PathBuf};
+use walkdir::WalkDir;
 
 const CODE_EXTENSIONS: [&str; 5] = ["xqm", "xq", "xql", "xqy", "xquery"];
 
@@ -152,45 +153,45 @@ impl Application {
     fn list(&mut self, root: &Path) -> Result<(), ClientError> {
         let manifest = read_manifest(root);
         let other_files = manifest.is_basex.then_some(Kind::Static);
-        let mut folders = vec![(root.to_owned(), String::new())];
         let mut entries = 0;
-        while let Some((folder, prefix)) = folders.pop() {
-            for entry in std::fs::read_dir(&folder).map_err(|error| unreadable(&folder, &error))? {
-                let entry = entry.map_err(|error| unreadable(&folder, &error))?;
-                let name = entry.file_name();
-                let path = format!("{prefix}{}", name.to_string_lossy());
-                // The server reads the manifest even if it excludes itself.
-                let is_excluded = manifest.excludes(&path) && path != Self::MANIFEST;
-                entries += usize::from(!is_excluded);
-                if entries > APPLICATION_ENTRIES_MAX {
-                    let why = format!("the folder has more than {APPLICATION_ENTRIES_MAX} files and subfolders");
-                    return Err(rejection(Code::TooLarge, why, "move what is not part of the application elsewhere"));
-                }
-                if is_hidden(&name) {
-                    self.skipped.push(Skipped { path, reason: SkipReason::Hidden });
-                    continue;
-                }
-                let file_type = entry.file_type().map_err(|error| unreadable(&entry.path(), &error))?;
+        let mut walk = WalkDir::new(root).min_depth(1).into_iter();
+        while let Some(entry) = walk.next() {
+            let entry = entry.map_err(|error| unreadable(root, &error.into()))?;
+            let relative = entry.path().strip_prefix(root).unwrap_or(entry.path());
+            let path = Vec::from_iter(relative.iter().map(|part| part.to_string_lossy())).join("/");
+            // The server reads the manifest even if it excludes itself.
+            let is_excluded = manifest.excludes(&path) && path != Self::MANIFEST;
+            entries += usize::from(!is_excluded);
+            if entries > APPLICATION_ENTRIES_MAX {
+                let why = format!("the folder has more than {APPLICATION_ENTRIES_MAX} files and subfolders");
+                return Err(rejection(Code::TooLarge, why, "move what is not part of the application elsewhere"));
+            }
+            let file_type = entry.file_type();
+            if is_hidden(entry.file_name()) {
+                self.skipped.push(Skipped { path, reason: SkipReason::Hidden });
                 if file_type.is_dir() {
-                    folders.push((entry.path(), format!("{path}/")));
-                    continue;
+                    walk.skip_current_dir();
                 }
-                let location = match file_type.is_symlink() {
-                    true => link_target(root, &entry.path()).ok_or(SkipReason::Link),
-                    false => file_type.is_file().then(|| entry.path()).ok_or(SkipReason::Special),
-                };
-                match (location, Kind::of(&path).or(other_files)) {
-                    (Err(reason), _) => self.skipped.push(Skipped { path, reason }),
-                    (Ok(_), None) => self.skipped.push(Skipped { path, reason: SkipReason::Unused }),
-                    (Ok(_), Some(_)) if is_excluded => {}
-                    (Ok(_), Some(_)) if entry.path().strip_prefix(root).is_ok_and(|it| it.to_str().is_none()) => {
-                        let why = format!("the name {path:?} is not valid UTF-8");
-                        return Err(rejection(Code::InvalidArgument, why, "rename the file"));
-                    }
-                    (Ok(location), Some(kind)) => {
-                        let bytes = location.metadata().map_err(|error| unreadable(&location, &error))?.len();
-                        self.files.push(File { path, kind, bytes, location, sha256: String::new(), content: None });
-                    }
+                continue;
+            }
+            if file_type.is_dir() {
+                continue;
+            }
+            let location = match file_type.is_symlink() {
+                true => link_target(root, entry.path()).ok_or(SkipReason::Link),
+                false => file_type.is_file().then(|| entry.path().to_owned()).ok_or(SkipReason::Special),
+            };
+            match (location, Kind::of(&path).or(other_files)) {
+                (Err(reason), _) => self.skipped.push(Skipped { path, reason }),
+                (Ok(_), None) => self.skipped.push(Skipped { path, reason: SkipReason::Unused }),
+                (Ok(_), Some(_)) if is_excluded => {}
+                (Ok(_), Some(_)) if relative.to_str().is_none() => {
+                    let why = format!("the name {path:?} is not valid UTF-8");
+                    return Err(rejection(Code::InvalidArgument, why, "rename the file"));
+                }
+                (Ok(location), Some(kind)) => {
+                    let bytes = location.metadata().map_err(|error| unreadable(&location, &error))?.len();
+                    self.files.push(File { path, kind, bytes, location, sha256: String::new(), content: None });
                 }
             }
         }

@@ -11,7 +11,7 @@ pub(super) struct Manifest {
 impl Manifest {
     /// Ignores whatever is malformed, so that the server gets to report it.
     pub(super) fn parse(bytes: &[u8]) -> Self {
-        let value: Value = serde_json::from_str(&decode(bytes)).unwrap_or_default();
+        let value: Value = serde_json::from_str(&encoding_rs::UTF_8.decode(bytes).0).unwrap_or_default();
         let paths = value["exclude"].as_array().into_iter().flatten().filter_map(Value::as_str);
         let excluded = paths.map(|path| path.trim_start_matches("./").trim_matches('/').to_owned()).collect();
         Self { is_basex: value["dialect"] == "basex", excluded }
@@ -21,18 +21,6 @@ impl Manifest {
     pub(super) fn excludes(&self, path: &str) -> bool {
         let mut rests = self.excluded.iter().filter_map(|excluded| path.strip_prefix(excluded));
         rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
-    }
-}
-
-/// Honors a byte order mark as the server does, because PowerShell writes UTF-16.
-fn decode(bytes: &[u8]) -> String {
-    let utf16 = |text: &[u8], unit: fn([u8; 2]) -> u16| {
-        String::from_utf16_lossy(&text.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
-    };
-    match bytes {
-        [0xFF, 0xFE, text @ ..] => utf16(text, u16::from_le_bytes),
-        [0xFE, 0xFF, text @ ..] => utf16(text, u16::from_be_bytes),
-        [0xEF, 0xBB, 0xBF, text @ ..] | text => String::from_utf8_lossy(text).into_owned(),
     }
 }
 

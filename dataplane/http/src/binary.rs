@@ -58,10 +58,7 @@ pub(crate) fn checked_media_type(member: Option<String>, what: &str) -> Result<S
 
 /// Whether content may be XML or JSON in some encoding, judging by its first bytes.
 pub(crate) fn may_be_markup(head: &[u8]) -> bool {
-    let marks: [&[u8]; 3] = [b"\xEF\xBB\xBF", b"\xFF\xFE", b"\xFE\xFF"];
-    let text = marks.iter().find_map(|mark| head.strip_prefix(*mark)).unwrap_or(head);
-    let first = text.iter().find(|byte| **byte != 0 && !byte.is_ascii_whitespace());
-    first.is_none_or(|byte| b"<{[".contains(byte))
+    phoenixmldb_xdm::input::first_byte(head).is_none_or(|byte| b"<{[".contains(&byte))
 }
 
 /// A single range of bytes. RFC 9110, section 14.2, lets a server ignore all other values of `Range`.

@@ -27,6 +27,8 @@ pub struct Field {
     pub bytes: Vec<u8>,
     /// Whether the field begins with a quote.
     pub is_quoted: bool,
+    /// The number of spaces that were skipped before it.
+    pub leading_spaces: usize,
 }
 
 /// One record, which spans several lines if a quoted field contains a line break.
@@ -48,6 +50,7 @@ pub struct Reader<R> {
     line: u64,
     /// The bytes that the current field has consumed.
     raw: Vec<u8>,
+    skipped_spaces: usize,
 }
 
 fn line_breaks(text: &[u8]) -> u64 {
@@ -62,7 +65,8 @@ impl<R: BufRead> Reader<R> {
         let mut builder = ReaderBuilder::new();
         builder.delimiter(dialect.delimiter).terminator(terminator);
         builder.quoting(dialect.quote.is_some()).quote(dialect.quote.unwrap_or(b'"'));
-        let mut reader = Self { from, parser: Box::new(builder.build()), dialect, line: 1, raw: Vec::new() };
+        let parser = Box::new(builder.build());
+        let mut reader = Self { from, parser, dialect, line: 1, raw: Vec::new(), skipped_spaces: 0 };
         reader.restart(1);
         reader
     }
@@ -90,8 +94,10 @@ impl<R: BufRead> Reader<R> {
     }
 
     fn skip_spaces(&mut self) -> Result<()> {
+        self.skipped_spaces = 0;
         while self.dialect.skips_spaces && self.dialect.delimiter != b' ' && self.peek()? == Some(b' ') {
             self.from.consume(1);
+            self.skipped_spaces += 1;
         }
         Ok(())
     }
@@ -137,7 +143,7 @@ impl<R: BufRead> Reader<R> {
             let expected = bytes.len() + memchr::memchr_iter(quote, &bytes).count() + 2;
             record.is_malformed |= written.len() != expected || written.last() != Some(&quote);
         }
-        record.fields.push(Field { bytes, is_quoted: quote.is_some() });
+        record.fields.push(Field { bytes, is_quoted: quote.is_some(), leading_spaces: self.skipped_spaces });
         Ok(is_last)
     }
 

@@ -1,4 +1,4 @@
-//! Decodes the bytes of a document: byte order marks, encoding declarations, UTF-16.
+//! Turns bytes into text: documents by their byte order mark or encoding declaration, and other files and streams.
 //!
 //! XML 1.0 §4.3.3 and appendix F: a document is in the encoding that it declares. When its bytes contradict the
 //! declaration that is an error, because either reading could be the wrong one. Line ends are left to the parser.
@@ -6,18 +6,104 @@
 use crate::charset::Charset;
 use crate::cursor::{Cursor, ParseError};
 use crate::error::quoted;
-use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use std::borrow::Cow;
+use std::io::{self, BufRead, Read};
 
 /// Number of bytes in which the encoding declaration is searched. No real declaration is longer.
 const DECLARATION_BYTES_MAX: usize = 1_024;
 
+/// Text that a [`TextReader`] decodes at a time, in bytes.
+const CHUNK_BYTES: usize = 64 << 10;
+
+/// The Unicode encoding that the first bytes show, and the length of its byte order mark. Without a mark, UTF-16 shows in
+/// the zero byte of its first character. Error: the text is in UTF-32.
+fn evident_encoding(head: &[u8]) -> Result<Option<(&'static Encoding, usize)>, &'static str> {
+    match head {
+        [0xFF, 0xFE, 0, 0, ..] | [0, 0, 0xFE, 0xFF, ..] => {
+            Err("is encoded in UTF-32, which is not supported: save it in UTF-8")
+        }
+        [0, 1..=0xFF, ..] => Ok(Some((UTF_16BE, 0))),
+        [1..=0xFF, 0, ..] => Ok(Some((UTF_16LE, 0))),
+        _ => Ok(Encoding::for_bom(head)),
+    }
+}
+
+/// The first byte of a text after its byte order mark and whitespace, in any encoding that has ASCII or UTF-16 markup.
+#[must_use]
+pub fn first_byte(bytes: &[u8]) -> Option<u8> {
+    let mark_bytes = Encoding::for_bom(bytes).map_or(0, |(_, length)| length);
+    bytes[mark_bytes..].iter().copied().find(|byte| !matches!(byte, b' ' | b'\t' | b'\r' | b'\n' | 0))
+}
+
 /// Whether a document is JSON: it begins with an object or an array, where XML begins with `<`.
 #[must_use]
 pub fn is_json(bytes: &[u8]) -> bool {
-    // Skips byte order marks and the zero bytes of UTF-16.
-    let skipped = |byte: &u8| matches!(byte, b' ' | b'\t' | b'\r' | b'\n' | 0 | 0xEF | 0xBB | 0xBF | 0xFE | 0xFF);
-    matches!(bytes.iter().find(|byte| !skipped(byte)), Some(b'{' | b'['))
+    matches!(first_byte(bytes), Some(b'{' | b'['))
+}
+
+/// Reads a stream of any length as UTF-8, without its byte order mark.
+///
+/// Invalid input stays invalid, so that it spoils only the line or record that contains it: UTF-8 passes through
+/// unchecked, and an invalid sequence of another encoding becomes the byte FF.
+pub struct TextReader<R> {
+    from: R,
+    encoding: Option<&'static Encoding>,
+    /// `None` for UTF-8.
+    decoder: Option<Decoder>,
+    text: Vec<u8>,
+    given_bytes: usize,
+    has_ended: bool,
+}
+
+impl<R: BufRead> TextReader<R> {
+    /// A byte order mark takes precedence over the `stated` encoding. Errors: those of the input; the text is in UTF-32.
+    pub fn new(mut from: R, stated: Option<&'static Encoding>) -> io::Result<Self> {
+        let evident = evident_encoding(from.fill_buf()?).map_err(|why| io::Error::other(format!("the text {why}")))?;
+        let evident = evident.filter(|(_, mark_bytes)| *mark_bytes > 0 || stated.is_none());
+        from.consume(evident.map_or(0, |(_, mark_bytes)| mark_bytes));
+        let encoding = evident.map(|(encoding, _)| encoding).or(stated);
+        let decoder = encoding.filter(|encoding| *encoding != UTF_8).map(Encoding::new_decoder_without_bom_handling);
+        Ok(Self { from, encoding, decoder, text: Vec::new(), given_bytes: 0, has_ended: false })
+    }
+
+    /// The encoding that was stated or is evident. `None`: the bytes pass through, whatever their encoding.
+    pub const fn encoding(&self) -> Option<&'static Encoding> {
+        self.encoding
+    }
+}
+
+impl<R: BufRead> BufRead for TextReader<R> {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        let Some(decoder) = &mut self.decoder else { return self.from.fill_buf() };
+        while self.given_bytes == self.text.len() && !self.has_ended {
+            let bytes = self.from.fill_buf()?;
+            let is_last = bytes.is_empty();
+            self.text.resize(decoder.max_utf8_buffer_length(bytes.len()).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES), 0);
+            let (result, read, written) = decoder.decode_to_utf8_without_replacement(bytes, &mut self.text, is_last);
+            self.from.consume(read);
+            self.text.truncate(written);
+            self.given_bytes = 0;
+            match result {
+                DecoderResult::InputEmpty => self.has_ended = is_last,
+                DecoderResult::OutputFull => {}
+                DecoderResult::Malformed(..) => self.text.push(0xFF),
+            }
+        }
+        Ok(&self.text[self.given_bytes..])
+    }
+
+    fn consume(&mut self, count: usize) {
+        if self.decoder.is_some() { self.given_bytes += count } else { self.from.consume(count) }
+    }
+}
+
+impl<R: BufRead> Read for TextReader<R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let count = self.fill_buf()?.read(into)?;
+        self.consume(count);
+        Ok(count)
+    }
 }
 
 /// The encoding of a document, as its first bytes tell it.
@@ -69,20 +155,20 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
 /// Finds the encoding of a document that begins with these bytes. Error: they contradict its declaration.
 pub(crate) fn detect(bytes: &[u8]) -> Result<Detected, ParseError> {
     let wrong = |message: String| Err(error_behind("", message));
-    let (charset, skip, marked) = match bytes {
-        [0xEF, 0xBB, 0xBF, ..] => (Charset::Other(UTF_8), 3, "begins with a UTF-8 byte order mark"),
-        [0xFF, 0xFE, 0, 0, ..] | [0, 0, 0xFE, 0xFF, ..] => {
-            return wrong("the document is encoded in UTF-32, which is not supported: save it in UTF-8".to_owned());
+    let (charset, skip, marked) = match evident_encoding(bytes) {
+        Ok(None) => return detect_declared(bytes),
+        Ok(Some((encoding, 0))) if matches!(bytes, [0, b'<', 0, b'?', ..] | [b'<', 0, b'?', 0, ..]) => {
+            (Charset::Other(encoding), 0, "is encoded in UTF-16")
         }
-        [0xFE, 0xFF, ..] => (Charset::Other(UTF_16BE), 2, "begins with a UTF-16 byte order mark"),
-        [0xFF, 0xFE, ..] => (Charset::Other(UTF_16LE), 2, "begins with a UTF-16 byte order mark"),
-        [0, b'<', 0, b'?', ..] => (Charset::Other(UTF_16BE), 0, "is encoded in UTF-16"),
-        [b'<', 0, b'?', 0, ..] => (Charset::Other(UTF_16LE), 0, "is encoded in UTF-16"),
-        [0, 1..=0xFF, ..] | [1..=0xFF, 0, ..] => {
+        Ok(Some((_, 0))) => {
             let message = "the document is encoded in UTF-16 without a byte order mark: add one, or save it in UTF-8";
             return wrong(message.to_owned());
         }
-        _ => return detect_declared(bytes),
+        Ok(Some((encoding, skip))) if encoding == UTF_8 => {
+            (Charset::Other(encoding), skip, "begins with a UTF-8 byte order mark")
+        }
+        Ok(Some((encoding, skip))) => (Charset::Other(encoding), skip, "begins with a UTF-16 byte order mark"),
+        Err(why) => return wrong(format!("the document {why}")),
     };
     // UTF-16 takes two bytes for each character of a declaration.
     let head = &bytes[skip..bytes.len().min(skip + 2 * (DECLARATION_BYTES_MAX + "<?xml".len()))];
@@ -142,7 +228,7 @@ fn agrees(charset: Charset, label: &str) -> bool {
 /// Errors: FOUT1190 for an unknown encoding and for invalid bytes, FOUT1200 for invalid bytes when nothing states the
 /// encoding.
 pub fn decode_text(bytes: &[u8], encoding: Option<&str>) -> crate::error::Result<String> {
-    let marked = encoding_rs::Encoding::for_bom(bytes);
+    let marked = Encoding::for_bom(bytes);
     let is_guess = marked.is_none() && encoding.is_none();
     let (charset, skip) = match (marked, encoding) {
         (Some((marked, skip)), _) => (Charset::Other(marked), skip),
@@ -195,6 +281,33 @@ mod tests {
         for bad in [&b"<a>\xff</a>"[..], b"<?xml version='1.0' encoding='klingon'?>", b"<?xml encoding='UTF-16'?>"] {
             assert!(decode(bad).is_err());
         }
+    }
+
+    fn streamed(bytes: &[u8], stated: Option<&'static Encoding>) -> Vec<u8> {
+        // A small buffer cuts characters in two.
+        let mut reader = TextReader::new(io::BufReader::with_capacity(3, bytes), stated).unwrap();
+        let mut text = Vec::new();
+        reader.read_to_end(&mut text).unwrap();
+        text
+    }
+
+    #[test]
+    fn a_stream_in_any_unicode_encoding_is_read_as_utf_8() {
+        let text = "<a>Ä 𝄞</a>\r\n";
+        let marked = format!("\u{FEFF}{text}");
+        let little: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let big = utf_16(&marked);
+        for bytes in [text.as_bytes(), marked.as_bytes(), &little, &little[2..], &big, &big[2..]] {
+            assert_eq!(streamed(bytes, None), text.as_bytes());
+        }
+        assert_eq!(streamed(&big, Some(encoding_rs::WINDOWS_1251)), text.as_bytes());
+        assert_eq!(streamed(b"\xC4\xE0", Some(encoding_rs::WINDOWS_1251)), "Да".as_bytes());
+    }
+
+    #[test]
+    fn an_invalid_sequence_spoils_only_its_line() {
+        assert_eq!(streamed(b"\xFF\xFEa\0\x00\xD8\n\0b\0\n", None), b"a\xFF\nb\xFF");
+        assert_eq!(streamed(b"a\xE9\nb", None), b"a\xE9\nb");
     }
 
     #[test]

@@ -9,13 +9,13 @@ const SECRET_BYTES_MAX: u64 = 4_096;
 pub fn read_secret(input: impl Read) -> io::Result<Option<String>> {
     let mut bytes = Vec::new();
     input.take(SECRET_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    let text = String::from_utf8(bytes).ok().filter(|text| text.len() as u64 <= SECRET_BYTES_MAX);
-    Ok(text.as_deref().and_then(only_line).map(str::to_owned))
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+    let is_valid = !is_malformed && bytes.len() as u64 <= SECRET_BYTES_MAX;
+    Ok(only_line(&text).filter(|_| is_valid).map(str::to_owned))
 }
 
-/// The only line of a text, without its line ending or a byte order mark.
+/// The only line of a text, without its line ending.
 fn only_line(text: &str) -> Option<&str> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let line = text.strip_suffix('\n').unwrap_or(text);
     let line = line.strip_suffix('\r').unwrap_or(line);
     (!line.is_empty() && !line.contains(['\n', '\r'])).then_some(line)
@@ -28,8 +28,10 @@ mod tests {
     #[test]
     fn a_secret_is_the_only_line_however_it_was_saved() {
         for text in ["two words", "two words\n", "two words\r\n", "\u{feff}two words\r\n"] {
-            assert_eq!(only_line(text), Some("two words"), "{text:?}");
+            assert_eq!(read_secret(text.as_bytes()).unwrap().as_deref(), Some("two words"), "{text:?}");
         }
+        assert_eq!(read_secret(&b"\xFF\xFEa\0\r\0\n\0"[..]).unwrap().as_deref(), Some("a"));
+        assert_eq!(read_secret(&b"caf\xE9"[..]).unwrap(), None);
         for wrong in ["", "\n", "a\nb\n"] {
             assert_eq!(only_line(wrong), None, "{wrong:?}");
         }

@@ -1,10 +1,9 @@
-//! Removes what people and editors put into JSON files although JSON has no place for it: comments, and a byte order
-//! mark.
+//! Removes the comments that people put into JSON files.
 
-/// Removes the byte order mark, and replaces comments by blanks, so that errors keep their line and column. Comments
-/// are `//` to the end of a line, and `/* … */`.
+/// Replaces comments by blanks, so that errors keep their line and column. Comments are `//` to the end of a line, and
+/// `/* … */`.
 pub(super) fn remove_comments(text: &str) -> String {
-    let mut rest = text.trim_start_matches('\u{feff}');
+    let mut rest = text;
     let mut plain = String::with_capacity(rest.len());
     while let Some(at) = rest.find(['"', '/']) {
         plain.push_str(&rest[..at]);
@@ -49,7 +48,6 @@ mod tests {
     #[test]
     fn comments_become_blanks_and_texts_stay() {
         for (text, plain) in [
-            ("\u{feff}{}", "{}"),
             ("{} // end", "{}       "),
             ("{ // ä\n}", "{      \n}"),
             ("/* a\n b */{}", "    \n     {}"),

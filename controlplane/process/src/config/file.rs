@@ -86,8 +86,13 @@ pub enum NodeRole {
 impl FileConfig {
     /// Reads a file. Errors name the file with line and column, or with the path of the key.
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
-        let text = fs_err::read_to_string(path).map_err(|error| wrong("--config", error))?;
-        Self::parse(&text, &path.display().to_string())
+        let bytes = fs_err::read(path).map_err(|error| wrong("--config", error))?;
+        let name = path.display().to_string();
+        let (text, encoding, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+        if is_malformed {
+            return Err(wrong(name, format!("the file is not valid {}; save it as UTF-8", encoding.name())));
+        }
+        Self::parse(&text, &name)
     }
 
     /// Reads the text of the file `name`.
@@ -523,7 +528,14 @@ mod tests {
     #[test]
     fn a_file_with_comments_and_a_byte_order_mark_is_read() {
         let file = "\u{feff}{ // ours\n  /* of node1 */ \"server\": {\"port\": 6000}\n}\n";
-        assert_eq!(FileConfig::parse(file, "f").unwrap().port, Some(6000));
+        let saved = tempfile::NamedTempFile::new().unwrap();
+        let read = |bytes: Vec<u8>| {
+            std::fs::write(saved.path(), bytes).unwrap();
+            FileConfig::read(saved.path())
+        };
+        assert_eq!(read(file.into()).unwrap().port, Some(6000));
+        assert_eq!(read(file.encode_utf16().flat_map(u16::to_le_bytes).collect()).unwrap().port, Some(6000));
+        assert!(read(b"{} // caf\xE9".into()).unwrap_err().rule.contains("not valid UTF-8"));
         let error = FileConfig::parse("{ // ours\n  \"raft\": {},\n}", "f").unwrap_err();
         assert_eq!((error.what.as_str(), error.rule.as_str()), ("f:3:1", "trailing comma"));
     }

@@ -7,6 +7,7 @@
 //! the document; callers that want external entities pass a [`Loader`]. Iterative. Nesting, names, attributes and
 //! expansion are bounded by [`limits`].
 
+mod document_type;
 mod long_values;
 mod read_back;
 mod start_tag;
@@ -18,6 +19,7 @@ mod well_formed_test;
 
 pub use crate::cursor::ParseError;
 pub use crate::dtd::{DtdFiles, Loader};
+pub use document_type::DocumentType;
 
 use crate::cursor::{Cursor, line_ends, predefined};
 use crate::dtd::{Dtd, Entity, external_id};
@@ -30,6 +32,7 @@ use crate::window::Window;
 use crate::{Doctype, Str, TreeBuilder, limits};
 use hashbrown::HashMap;
 use std::borrow::Cow;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Options of the XML parser.
@@ -219,7 +222,11 @@ struct Parser<'a> {
     /// `None`: the external parts of the DTD are not read.
     dtd_files: Option<DtdFiles<'a>>,
     subset: Option<&'a ExternalSubset>,
-    dtd: Dtd,
+    /// Saves reading the DTD of a document that has the same declaration.
+    known_type: Option<&'a DocumentType>,
+    dtd: Cow<'a, Dtd>,
+    /// Where the document type declaration is, behind its keyword.
+    doctype_span: Option<Range<usize>>,
     open: Vec<OpenElement>,
     bindings: Vec<(Str, Str)>,
     /// A number for the current bindings, and the last number that was used.
@@ -270,7 +277,9 @@ impl<'a> Parser<'a> {
             loader,
             dtd_files: None,
             subset: None,
-            dtd: Dtd::default(),
+            known_type: None,
+            dtd: Cow::Owned(Dtd::default()),
+            doctype_span: None,
             open: Vec::new(),
             bindings: vec![(Str::from("xml"), Str::from(XML_NAMESPACE))],
             scope: 1,
@@ -291,16 +300,24 @@ impl<'a> Parser<'a> {
         self.expanded_bytes_max = text_bytes.max(limits::XML_ENTITY_BYTES_MAX);
     }
 
-    /// Reads the document up to the end of its first start tag.
-    fn begin(&mut self, cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
+    /// Reads the document up to its first start tag.
+    fn prolog(&mut self, cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
         if cursor.rest().starts_with("<?xml") && !cursor.rest()[5..].starts_with(is_name_char) {
-            self.dtd.stands_alone = xml_declaration(cursor, self.options.is_restored)?;
+            let stands_alone = xml_declaration(cursor, self.options.is_restored)?;
+            if stands_alone != self.dtd.stands_alone {
+                self.dtd.to_mut().stands_alone = stands_alone;
+            }
         }
         if let Some(error) = ParseError::of_no_document(cursor.text) {
             return Err(error);
         }
         send!(self, cursor, start_document());
-        self.misc(cursor, true)?;
+        self.misc(cursor, true)
+    }
+
+    /// Reads the document up to the end of its first start tag.
+    fn begin(&mut self, cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
+        self.prolog(cursor)?;
         if cursor.at_end() {
             return Err(cursor.error(
                 "the input has no root element, only comments, processing instructions or a document type \
@@ -336,7 +353,9 @@ impl<'a> Parser<'a> {
                 send!(self, cursor, processing_instruction(target, &line_ends(data)));
             } else if doctype_allowed && cursor.eat("<!DOCTYPE") {
                 doctype_allowed = false;
+                let from = cursor.at;
                 self.read_doctype(cursor)?;
+                self.doctype_span = Some(from..cursor.at);
                 let text = Str::from(&*line_ends(&cursor.text[begin..cursor.at]));
                 let doctype = Doctype { text, nodes_before: nodes, stands_alone: self.dtd.stands_alone };
                 send!(self, cursor, doctype(&doctype));
@@ -351,28 +370,36 @@ impl<'a> Parser<'a> {
     }
 
     fn read_doctype(&mut self, cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
+        if let Some(known) = self.known_type
+            && known.dtd.stands_alone == self.dtd.stands_alone
+            && cursor.eat(&known.declaration)
+        {
+            self.dtd = Cow::Borrowed(&known.dtd);
+            return Ok(());
+        }
+        let dtd = self.dtd.to_mut();
         cursor.require_space()?;
         let name = cursor.name()?;
         cursor.skip_space();
         let external = external_id(cursor, false)?;
         cursor.skip_space();
         if cursor.eat("[") {
-            self.dtd.parse_subset(cursor, self.dtd_files)?;
+            dtd.parse_subset(cursor, self.dtd_files)?;
             if !self.options.is_restored && !self.options.has_stored_doctype {
-                self.dtd.check_entities_of_defaults(cursor)?;
+                dtd.check_entities_of_defaults(cursor)?;
             }
             cursor.require("]")?;
             cursor.skip_space();
         }
         match external {
-            Some(id) => self.dtd.external_subset(id),
-            None => self.dtd.without_external_subset(name),
+            Some(id) => dtd.external_subset(id),
+            None => dtd.without_external_subset(name),
         }
         if let Some(files) = self.dtd_files {
-            self.dtd.read_external_subset(cursor, files)?;
+            dtd.read_external_subset(cursor, files)?;
         }
         if let Some(ExternalSubset(subset)) = self.subset {
-            self.dtd.adopt(subset);
+            dtd.adopt(subset);
         }
         cursor.require(">")
     }
