@@ -1,7 +1,7 @@
 //! Requests that restore a backup. They need the `container` permission on the containers that they name.
 
 use crate::binary::{checked, with_media_type};
-use crate::documents::{NewDocument, PutOptions};
+use crate::documents::{BatchCall, NewDocument, PutOptions};
 use crate::leader_cache::cluster;
 use crate::node_restore::restore_client;
 use crate::{Client, ClientError};
@@ -43,7 +43,7 @@ impl Client {
         container: &str,
         documents: Vec<NewDocument>,
     ) -> Result<Vec<Result<DocumentInfo, PublicError>>, ClientError> {
-        self.put_batch(container, documents, true).await
+        self.put_batch(container, documents, BatchCall::Restore).await
     }
 
     /// Like [`Client::restore_document`], but streams the content as in [`Client::put_document_from`].

@@ -47,6 +47,7 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
         &[
             ("PutDocument", container(&[Put])),
             ("PutDocuments", container(&[Put])),
+            ("CreateDocuments", container(&[Put])),
             ("RestoreDocuments", container(&[Put])),
             ("GetDocument", container(&[Get])),
             ("GetDocuments", container(&[Get])),

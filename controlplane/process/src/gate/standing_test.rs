@@ -81,6 +81,7 @@ fn reading_an_empty_cluster_does_not_count_as_writing() {
         ("v1.ContainerService/CreateContainer", Effect::Changes),
         ("admin.v1.AccessService/AddUser", Effect::Changes),
         ("v1.DocumentService/PutDocuments", Effect::Stores),
+        ("v1.DocumentService/CreateDocuments", Effect::Stores),
         ("v1.DocumentService/RestoreDocuments", Effect::Stores),
         ("v1.RestoreService/RestoreVersions", Effect::Stores),
         ("v1.TransactionService/TransactionExecute", Effect::Stores),

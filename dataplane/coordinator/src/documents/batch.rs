@@ -18,7 +18,7 @@ use phoenixmldb_protocol::transport::Stored;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
 use phoenixmldb_runtime::threads::{checkpoint, run_in_background};
 use phoenixmldb_shard::Written;
-use phoenixmldb_shard::{Change, Outcome, Precondition, SessionStamp, ShardCommand, WriteOp};
+use phoenixmldb_shard::{Change, Outcome, Precondition, Refusal, SessionStamp, ShardCommand, WriteOp};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::{BATCH_BYTES_MAX, BATCH_DOCUMENTS_MAX, TRANSACTION_BYTES_MAX};
 use phoenixmldb_types::{
@@ -29,7 +29,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A document of a batch. It replaces the one that exists.
+/// A document of a batch.
 #[derive(Clone, Debug)]
 pub struct NewDocument<'a> {
     pub name: &'a str,
@@ -52,8 +52,15 @@ struct Prepared {
     warnings: Vec<Violation>,
 }
 
-fn fingerprint(container: &str, documents: &[NewDocument<'_>]) -> u64 {
-    let mut fingerprint = Fingerprint::of("batch");
+/// What holds for every write of a batch.
+#[derive(Clone, Copy)]
+struct Terms {
+    precondition: Precondition,
+    stamp: Option<SessionStamp>,
+}
+
+fn fingerprint(kind: &'static str, container: &str, documents: &[NewDocument<'_>]) -> u64 {
+    let mut fingerprint = Fingerprint::of(kind);
     fingerprint.field(container);
     for document in documents {
         fingerprint.field(document.name).metadata(document.metadata.as_ref()).field(document.content);
@@ -107,7 +114,7 @@ pub(super) fn encode_batch<'a>(
 
 impl Coordinator {
     /// Puts documents, and returns what has become of each, in their order. A repetition with the same stamp changes nothing on the
-    /// shards that have carried it out. A verbatim batch replaces no document.
+    /// shards that have carried it out.
     ///
     /// Errors: the batch is too large, or a shard cannot be reached; then others may have been put.
     #[boxed]
@@ -118,17 +125,43 @@ impl Coordinator {
         stamp: Option<SessionStamp>,
         limit: Duration,
     ) -> Result<Vec<PutResult>, CoordinatorError> {
+        let stamp = stamped(stamp, || fingerprint("batch", container, documents));
+        self.write_documents(container, documents, Terms { precondition: Precondition::Any, stamp }, limit).await
+    }
+
+    /// Like [`Self::put_documents`], but replaces no document. If one exists, all that would commit with it fail with
+    /// [`CoordinatorError::DocumentExists`], which names that one.
+    #[boxed]
+    pub async fn create_documents(
+        &self,
+        container: &str,
+        documents: &[NewDocument<'_>],
+        stamp: Option<SessionStamp>,
+        limit: Duration,
+    ) -> Result<Vec<PutResult>, CoordinatorError> {
+        // The retry of a restore may reach a node of another release, which must compute the same fingerprint.
+        let kind = if self.is_verbatim() { "batch" } else { "create" };
+        let stamp = stamped(stamp, || fingerprint(kind, container, documents));
+        self.write_documents(container, documents, Terms { precondition: Precondition::Absent, stamp }, limit).await
+    }
+
+    async fn write_documents(
+        &self,
+        container: &str,
+        documents: &[NewDocument<'_>],
+        terms: Terms,
+        limit: Duration,
+    ) -> Result<Vec<PutResult>, CoordinatorError> {
         let deadline = Instant::now() + limit;
         check_batch_size(documents.len(), documents.iter().map(|document| document.content.len()).sum())?;
-        let stamp = stamped(stamp, || fingerprint(container, documents));
         let name = &ContainerName::parse(container)?;
-        let mut results = self.put_by_name(name, documents, stamp, deadline).await?;
+        let mut results = self.put_by_name(name, documents, terms, deadline).await?;
         // Only the documents that shards have turned away are validated again: the others are stored.
         let is_outdated = |result: &PutResult| matches!(result, Err(CoordinatorError::SchemaChanged));
         let outdated = documents.iter().zip(&results).filter(|(_, result)| is_outdated(result));
         let outdated: Vec<_> = outdated.map(|(document, _)| document.clone()).collect();
         if !outdated.is_empty() && self.confirm_map(name).await.is_ok() {
-            let again = self.put_by_name(name, &outdated, stamp, deadline).await?;
+            let again = self.put_by_name(name, &outdated, terms, deadline).await?;
             results.iter_mut().filter(|result| is_outdated(result)).zip(again).for_each(|(old, new)| *old = new);
         }
         Ok(results)
@@ -138,10 +171,10 @@ impl Coordinator {
         &self,
         container: &ContainerName,
         documents: &[NewDocument<'_>],
-        stamp: Option<SessionStamp>,
+        terms: Terms,
         deadline: Instant,
     ) -> Result<Vec<PutResult>, CoordinatorError> {
-        let put = |container: MapContainer| async move { self.put_batch(&container, documents, stamp, deadline).await };
+        let put = |container: MapContainer| async move { self.put_batch(&container, documents, terms, deadline).await };
         self.with_container(container, put).await
     }
 
@@ -149,7 +182,7 @@ impl Coordinator {
         &self,
         container: &MapContainer,
         documents: &[NewDocument<'_>],
-        stamp: Option<SessionStamp>,
+        terms: Terms,
         deadline: Instant,
     ) -> Result<Vec<PutResult>, CoordinatorError> {
         let options = self.parse_options(container);
@@ -217,13 +250,13 @@ impl Coordinator {
             }
         }
         if let Some(first) = prepared.first() {
-            self.claim_key(DocumentRef { container, name: &first.name }, stamp, deadline).await?;
+            self.claim_key(DocumentRef { container, name: &first.name }, terms.stamp, deadline).await?;
         }
         // Under other schemas a retry has other documents, which the stored answer must not acknowledge.
         let rejected = rejected.map_or(0, |names| names.finish());
         let stamp =
-            stamp.map(|stamp| SessionStamp { fingerprint: stamp.fingerprint.map(|all| all ^ rejected), ..stamp });
-        for (place, result) in self.put_groups(container, prepared, stamp, deadline).await? {
+            terms.stamp.map(|stamp| SessionStamp { fingerprint: stamp.fingerprint.map(|all| all ^ rejected), ..stamp });
+        for (place, result) in self.put_groups(container, prepared, Terms { stamp, ..terms }, deadline).await? {
             results[place] = Some(result);
         }
         let missing = || CoordinatorError::Internal {
@@ -239,7 +272,7 @@ impl Coordinator {
         &self,
         container: &MapContainer,
         all: Vec<Prepared>,
-        stamp: Option<SessionStamp>,
+        terms: Terms,
         deadline: Instant,
     ) -> Result<Vec<(usize, PutResult)>, CoordinatorError> {
         // One map for all, because a shard would take a second group with the same stamp for a retry of the first.
@@ -249,7 +282,7 @@ impl Coordinator {
             let shard = map.shards.locate(DocumentRef { container, name: &one.name }.name_hash());
             groups.entry(shard.filter(|_| !container.has_directories()).map(|shard| shard.id)).or_default().push(one);
         }
-        let put = groups.into_values().map(|all| self.put_group(container, all, stamp, deadline));
+        let put = groups.into_values().map(|all| self.put_group(container, all, terms, deadline));
         Ok(try_join_all(put).await?.into_iter().flatten().collect())
     }
 
@@ -284,7 +317,7 @@ impl Coordinator {
         &self,
         container: &MapContainer,
         all: Vec<Prepared>,
-        stamp: Option<SessionStamp>,
+        terms: Terms,
         deadline: Instant,
     ) -> Result<Vec<(usize, PutResult)>, CoordinatorError> {
         let first_placement = all.first().and_then(|first| first.encoded.placement);
@@ -308,10 +341,9 @@ impl Coordinator {
             ));
             documents.push((name, encoded));
         }
-        let precondition = if self.is_verbatim() { Precondition::Absent } else { Precondition::Any };
+        let Terms { precondition, stamp } = terms;
         let Some((_, first)) = infos.first() else { return Ok(Vec::new()) };
         let name_hash = DocumentRef { container, name: &first.stored.name }.name_hash();
-        let given_stamp = stamp;
         let stamp = self.current_stamp(stamp, first_placement.map_or(name_hash, |to| to.hash), deadline).await?;
         let write = |name| SingleWrite { document: DocumentRef { container, name }, precondition, stamp };
         let first = write(&first.stored.name);
@@ -348,7 +380,7 @@ impl Coordinator {
                         let all = infos.iter().zip(ops).filter_map(again).collect();
                         let mut doubt = Doubt::default();
                         doubt.record(shard, is_in_doubt);
-                        let put = self.put_groups(container, all, given_stamp, deadline).await;
+                        let put = self.put_groups(container, all, terms, deadline).await;
                         return put.map_err(|error| doubt.qualify(error));
                     }
                     (outcome, _) => outcome?,
@@ -359,10 +391,11 @@ impl Coordinator {
         results
             .extend(infos.iter().filter_map(|(place, info)| Some((*place, Err(violations.get(&key(info))?.clone())))));
         let Outcome::Written { commit_ts, mut changes } = outcome else {
-            // The reason holds for all of them, and each says it of itself.
+            // The reason holds for all of them. Each says it of itself, unless another document is the one that exists.
+            let existing = if let Outcome::Refused(Refusal::Exists(name)) = &outcome { Some(name) } else { None };
             return infos
                 .iter()
-                .map(|(place, info)| match write(&info.stored.name).answer(outcome.clone()) {
+                .map(|(place, info)| match write(existing.unwrap_or(&info.stored.name)).answer(outcome.clone()) {
                     Err(error @ CoordinatorError::ContainerDropped { .. }) => Err(error),
                     Err(error) => Ok((*place, Err(error))),
                     Ok(_) => Err(CoordinatorError::OutcomeForgotten),

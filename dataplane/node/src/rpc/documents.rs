@@ -92,6 +92,14 @@ pub(super) fn results_to_wire(results: Vec<PutResult>) -> Response<PutDocumentsR
     Response::new(PutDocumentsResponse { results: results.into_iter().map(result).collect() })
 }
 
+/// The calls that store a batch.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum BatchKind {
+    Put,
+    Create,
+    Restore,
+}
+
 fn put_response(info: DocumentInfo) -> Response<PutDocumentResponse> {
     let created = info.stored.created == info.stored.version;
     Response::new(PutDocumentResponse { document: Some(document_to_wire(info)), created })
@@ -164,7 +172,7 @@ impl DocumentRpc {
     async fn put_all(
         &self,
         request: Request<PutDocumentsRequest>,
-        is_restore: bool,
+        kind: BatchKind,
     ) -> Result<Response<PutDocumentsResponse>, Status> {
         for at in 0..request.get_ref().documents.len() {
             note_document(&request, |asked| (&asked.container, &asked.documents[at].name));
@@ -175,8 +183,13 @@ impl DocumentRpc {
             self.counters.reserve_put(request.documents.iter().map(|document| document.content.len()).sum())?;
         let documents = request.documents.iter().map(new_document_from_wire).collect::<Result<Vec<_>, _>>()?;
         let stamp = session_stamp(request.write_id.clone())?;
-        let results =
-            coordinator.verbatim_if(is_restore).put_documents(&request.container, &documents, stamp, limit).await;
+        let coordinator = coordinator.verbatim_if(kind == BatchKind::Restore);
+        let results = match kind {
+            BatchKind::Put => coordinator.put_documents(&request.container, &documents, stamp, limit).await,
+            BatchKind::Create | BatchKind::Restore => {
+                coordinator.create_documents(&request.container, &documents, stamp, limit).await
+            }
+        };
         results.map(results_to_wire).map_err(status)
     }
 
@@ -352,14 +365,21 @@ impl DocumentService for DocumentRpc {
         &self,
         request: Request<PutDocumentsRequest>,
     ) -> Result<Response<PutDocumentsResponse>, Status> {
-        self.counters.observe(Method::Put, self.put_all(request, false)).await
+        self.counters.observe(Method::Put, self.put_all(request, BatchKind::Put)).await
+    }
+
+    async fn create_documents(
+        &self,
+        request: Request<PutDocumentsRequest>,
+    ) -> Result<Response<PutDocumentsResponse>, Status> {
+        self.counters.observe(Method::Put, self.put_all(request, BatchKind::Create)).await
     }
 
     async fn restore_documents(
         &self,
         request: Request<PutDocumentsRequest>,
     ) -> Result<Response<PutDocumentsResponse>, Status> {
-        self.counters.observe(Method::Put, self.put_all(request, true)).await
+        self.counters.observe(Method::Put, self.put_all(request, BatchKind::Restore)).await
     }
 
     async fn get_document(
