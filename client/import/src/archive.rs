@@ -32,13 +32,13 @@ pub(crate) enum Archive {
     Tar(File, Vec<(u64, u64)>),
 }
 
-/// The parts of a path without `.`. `None`: it leads out of the archive.
+/// The parts of a path without `.` and a leading slash, as tar reads it. `None`: it leads out of the archive.
 fn parts(path: &str) -> Option<Vec<String>> {
     // Some programs on Windows write its own separators.
     let path = path.replace('\\', "/");
-    let has_drive = path.as_bytes().get(1) == Some(&b':');
+    let has_drive = path.as_bytes().get(1..3) == Some(b":/");
     let parts: Vec<&str> = path.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
-    let leads_out = path.starts_with('/') || has_drive || parts.contains(&"..");
+    let leads_out = has_drive || parts.contains(&"..");
     (!leads_out).then(|| parts.into_iter().map(str::to_owned).collect())
 }
 
@@ -340,12 +340,12 @@ mod tests {
 
     #[test]
     fn no_path_leads_out_of_an_archive() {
-        let files: [(&str, &[u8]); 4] = [("/etc/a", b""), ("../a", b""), ("a/../../b", b""), (r"C:\a", b"")];
+        let files: [(&str, &[u8]); 4] = [("/../a", b""), ("../a", b""), ("a/../../b", b""), (r"C:\a", b"")];
         for (_, entries) in [Archive::zip(zipped(&files)).unwrap(), Archive::tar(tarred(&files)).unwrap()] {
             assert_eq!(entries.len(), 4);
             assert!(entries.iter().all(|entry| entry.parts == Err(LEADS_OUT)), "{entries:?}");
         }
-        assert_eq!(parts(r"a\b").unwrap(), ["a", "b"]);
+        assert_eq!([r"a\b", "/a/b"].map(|path| parts(path).unwrap()), [["a", "b"]; 2]);
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! Which files are binary documents, and which media types they get.
 
 use crate::content::ends_in;
-use crate::place::{Counter, Place};
+use crate::place::Place;
 use phoenixmldb_types::MediaType;
 use phoenixmldb_types::limits::MEDIA_TYPE_BYTES_MAX;
+use phoenixmldb_xdm::input::TextReader;
 use std::io::{BufRead, Read};
 use std::path::Path;
 
@@ -44,17 +45,20 @@ pub(crate) fn is_verbatim_text(name: &str) -> bool {
 
 /// The media type that `export` has written beside a file.
 pub(crate) fn exported(beside: &Place) -> Result<String, String> {
-    let read = |file: &mut dyn BufRead| std::io::read_to_string(file.take(2 * MEDIA_TYPE_BYTES_MAX as u64));
-    let text = beside.read(&Counter::default(), read).flatten();
+    let read = |file: &mut dyn BufRead| {
+        std::io::read_to_string(TextReader::new(file, None)?.take(2 * MEDIA_TYPE_BYTES_MAX as u64))
+    };
+    let text = beside.peek(read).flatten();
     let text = text.map_err(|error| format!("its media type cannot be read: {error}"))?;
-    let parsed = MediaType::parse(text.trim_start_matches('\u{FEFF}').trim());
+    let parsed = MediaType::parse(text.trim());
     parsed.map(|media_type| media_type.to_string()).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::listing::{Listing, Looking};
+    use crate::kinds::Looking;
+    use crate::listing::Listing;
     use crate::naming::Naming;
 
     #[test]
@@ -89,7 +93,7 @@ mod tests {
         }
         let listed = |takes_all: bool| {
             let naming = &Naming::new("", false, None);
-            let looking = Looking { naming, splits: false, is_csv: false, takes_all, counter: &Counter::default() };
+            let looking = Looking { naming, splits: false, is_csv: false, takes_all };
             let listing = Listing::of(&[folder.path().to_owned()], looking).unwrap();
             assert!(matches!(&listing.refused[..], [only] if only.why.contains("not a media type")));
             let found = listing.found.into_iter();

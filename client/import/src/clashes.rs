@@ -1,10 +1,12 @@
 //! Finds files that would become the same document: the second would replace the first.
 
-use crate::documents::documents;
-use crate::listing::{Found, Kind, Listing};
+use crate::documents::Reading;
+use crate::findings::Findings;
+use crate::found::{Found, Kind, Sidecar};
+use crate::listing::Listing;
 use crate::naming::Naming;
-use crate::place::{Counter, Place};
-use crate::split::path::SplitPath;
+use crate::place::Counter;
+use crate::source::{Failure, Refusal, Source};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -14,27 +16,22 @@ pub(crate) type Clash = (String, String, String);
 
 /// The file itself, however its path is written.
 fn real(found: &Found) -> Option<PathBuf> {
-    match &found.place {
-        Place::Disk(path) => path.canonicalize().ok(),
-        Place::Archive(..) | Place::Once(_) => None,
-    }
+    found.place.file()?.canonicalize().ok()
 }
 
 /// Whether one of the documents in a file has that name.
-fn has(found: &Found, split: Option<&SplitPath>, name: &str) -> bool {
-    let mut is_there = false;
-    if !matches!(found.place, Place::Once(_)) {
-        let _ended = documents(found, split, &mut Naming::default(), &Counter::default(), &mut |source| {
-            is_there = source.is_ok_and(|source| source.name == name);
-            if is_there { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        });
-    }
-    is_there
+fn has(found: &Found, reading: &Reading, name: &str) -> bool {
+    let unobserved = Reading { counter: Counter::default(), findings: Findings::default(), ..reading.clone() };
+    let mut look = |source: Result<Source, Failure>| match source.is_ok_and(|source| source.name == name) {
+        true => ControlFlow::Break(()),
+        false => ControlFlow::Continue(()),
+    };
+    !found.place.is_read_once() && unobserved.documents(found, &mut Naming::default(), &mut look).is_break()
 }
 
 impl Listing {
     /// Removes files that are listed twice. Returns pairs of different files that would become the same document.
-    pub(crate) fn clashes(&mut self, split: Option<&SplitPath>) -> Vec<Clash> {
+    pub(crate) fn clashes(&mut self, reading: &Reading) -> Vec<Clash> {
         let (mut known, mut clashes) = (BTreeMap::<&str, &Found>::new(), Vec::new());
         let mut is_first = Vec::with_capacity(self.found.len());
         let mut clash = |first: &Found, second: &Found, name: &str| {
@@ -43,7 +40,17 @@ impl Listing {
         for found in &self.found {
             let first = *known.entry(&found.name).or_insert(found);
             is_first.push(std::ptr::eq(first, found));
-            if !std::ptr::eq(first, found) && (real(first).is_none() || real(first) != real(found)) {
+            if std::ptr::eq(first, found) || (real(first).is_some() && real(first) == real(found)) {
+                continue;
+            }
+            // Nobody can rename an entry of such an archive, so the clash costs only the second document.
+            if let (Sidecar::MarkLogic(earlier), Sidecar::MarkLogic(later)) = (&first.sidecar, &found.sidecar) {
+                let why = format!(
+                    "its URI {} has the same name as {}; change one of them in MarkLogic",
+                    later.uri, earlier.uri
+                );
+                self.refused.push(Refusal::new(format!("{} as {}", found.path, found.name), why));
+            } else {
                 clash(first, found, &found.name);
             }
         }
@@ -52,7 +59,7 @@ impl Listing {
             let below = known.range(*stem..).take_while(|(name, _)| name.starts_with(stem));
             for (name, found) in below.filter(|(_, found)| found.kind == Kind::Whole) {
                 let number = name[stem.len()..].rsplit_once('.').map(|(number, _)| number.parse::<usize>());
-                if matches!(number, Some(Ok(_))) && has(several, split, name) {
+                if matches!(number, Some(Ok(_))) && has(several, reading, name) {
                     clash(several, found, name);
                 }
             }

@@ -1,8 +1,8 @@
 //! Writes the documents of a container to files, from which an import makes an equal container.
 
-use crate::folder::Folder;
-use crate::listing::Refusal;
+use crate::folder::{Folder, earlier_document};
 use crate::settings::Settings;
+use crate::source::Refusal;
 use phoenixmldb_backup::job::{
     Batch, BatchReader, BatchResponse, Calls, Cause, JobError, Observer, READS_MAX, RESPONSE_BYTES_MAX, check_clocks,
     patient, rules,
@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 pub struct Export {
     /// The container to read from.
     pub container: String,
-    /// The output directory; existing files are overwritten.
+    /// The output directory, which must have no file whose name begins with `prefix`.
     pub folder: PathBuf,
     /// Export only documents whose names start with this.
     pub prefix: String,
@@ -47,6 +47,11 @@ impl Export {
     /// Writes the documents as they were at one timestamp, together with the settings of their container.
     #[phoenixmldb_types::boxed]
     pub async fn run(self, observer: &dyn Observer, client: &Client) -> Result<Exported, JobError> {
+        if let Some(file) = earlier_document(&self.folder, &self.prefix) {
+            let why =
+                format!("the directory already has files, such as {}, which would mix with the export", file.display());
+            return Err(JobError::new(Cause::Refused, why).next("name a new or empty directory"));
+        }
         let client = patient(client).await?;
         check_clocks(&client, self.at).await?;
         let container = described(&client, &self.container).await?;
@@ -225,7 +230,7 @@ impl Done {
         let got = match got {
             // Only this document is damaged.
             Err(ClientError::Refused { error, .. }) if error.code == Code::Internal => {
-                self.refused.push(Refusal { what: name, why: error.message });
+                self.refused.push(Refusal::new(name, error.message));
                 return Ok(());
             }
             got => got?,
@@ -241,7 +246,7 @@ impl Done {
             Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::ReadOnlyFilesystem) => {
                 return Err(JobError::io(&error));
             }
-            Err(error) => self.refused.push(Refusal { what: name, why: error.to_string() }),
+            Err(error) => self.refused.push(Refusal::new(name, error.to_string())),
         }
         Ok(())
     }

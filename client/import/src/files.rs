@@ -4,13 +4,13 @@ use phoenixmldb_backup::storage::sync_entry;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
-/// Reads JSON that people may have edited: editors on Windows begin it with a byte order mark. Error: says what is wrong.
-pub fn from_json<T: serde::de::DeserializeOwned>(text: &[u8]) -> Result<T, String> {
-    let text = text.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(text);
+/// Reads JSON that people may have edited, and saved with a byte order mark. Error: says what is wrong.
+pub fn from_json<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    let text = phoenixmldb_xdm::input::decode_text(bytes, None).map_err(|error| error.message)?;
     if text.trim_ascii().is_empty() {
         return Err("the file is empty".to_owned());
     }
-    serde_json::from_slice(text).map_err(|error| error.to_string())
+    serde_json::from_str(&text).map_err(|error| error.to_string())
 }
 
 /// Options for writing a file that, if it is new, only its owner can read.
@@ -72,22 +72,17 @@ pub fn sync_tree(root: &Path) -> std::io::Result<()> {
 /// Makes a directory durable, with everything below it.
 #[cfg(not(target_os = "linux"))]
 pub fn sync_tree(root: &Path) -> std::io::Result<()> {
-    let mut directories = vec![root.to_owned()];
-    while let Some(directory) = directories.pop() {
-        let mut last = None;
-        for entry in fs_err::read_dir(&directory)? {
-            let entry = entry?;
-            let kind = entry.file_type()?;
-            if kind.is_dir() {
-                directories.push(entry.path());
-            } else if let Some(Ok(file)) =
-                kind.is_file().then(|| fs_err::OpenOptions::new().write(true).open(entry.path()))
-            {
-                file.sync_all()?;
-            }
-            last = Some(entry.path());
+    let mut synced = std::collections::HashSet::new();
+    for entry in walkdir::WalkDir::new(root).min_depth(1) {
+        let entry = entry?;
+        if entry.file_type().is_file()
+            && let Ok(file) = fs_err::OpenOptions::new().write(true).open(entry.path())
+        {
+            file.sync_all()?;
         }
-        last.map_or(Ok(()), |entry| sync_entry(&entry))?;
+        if synced.insert(entry.path().parent().map(Path::to_owned)) {
+            sync_entry(entry.path())?;
+        }
     }
     sync_entry(root)
 }

@@ -1,50 +1,54 @@
 //! Writes documents to files below one folder. Their names come from a server that may be hostile: nothing is written
 //! outside the folder, and no symbolic link is followed.
 
-use crate::names::{self, CONTAINER, MARKED, MEDIA_TYPE, METADATA, PARTIAL, Spellings};
+use crate::kinds::has_lines;
+use crate::names::{self, CONTAINER, MARKED, MEDIA_TYPE, METADATA, PARTIAL, Spellings, relative_name};
 use crate::settings::Settings;
-use crate::{create_private_folder, listing, make_private, replace_unsynced, sync_tree};
+use crate::{create_private_folder, make_private, replace_unsynced, sync_tree};
 use phoenixmldb_backup::job::extended;
 use phoenixmldb_types::DocumentName;
 use std::collections::{BTreeMap, HashSet};
 use std::io::{Error, ErrorKind, Result};
 use std::path::{Path, PathBuf};
+use walkdir::{DirEntry, WalkDir};
 
-/// A folder for documents. Files that exist already are replaced.
+/// A folder for documents.
 #[derive(Debug)]
 pub(crate) struct Folder {
     root: PathBuf,
     partial: PathBuf,
-    /// The folder was empty: there are no files of an earlier export to remove.
-    is_new: bool,
     /// Folders below the root that exist and are no links.
     known: HashSet<PathBuf>,
     /// `None`: the file system tells upper from lower case.
     spellings: Option<Spellings>,
 }
 
-/// Removes a file or a link, if it exists. A folder stays.
+/// A file below `root` that an import would store under a name with this prefix, and so mix with a new export.
+pub(crate) fn earlier_document(root: &Path, prefix: &str) -> Option<PathBuf> {
+    let is_document = |file: &DirEntry| {
+        let path = relative_name(file.path(), root);
+        let name = names::document(&path).map_or(path, String::from);
+        !file.file_type().is_dir() && name != CONTAINER && !name.starts_with(PARTIAL) && name.starts_with(prefix)
+    };
+    WalkDir::new(root).min_depth(1).sort_by_file_name().into_iter().flatten().find(is_document).map(DirEntry::into_path)
+}
+
+/// Removes a file or a link, if it exists.
 fn remove(path: &Path) -> Result<()> {
-    match fs_err::symlink_metadata(path) {
-        Ok(found) if !found.is_dir() => fs_err::remove_file(path),
-        Ok(_) => Ok(()),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(error),
-    }
+    fs_err::remove_file(path).or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 
 impl Folder {
     /// Creates the folder if it does not exist.
     pub(crate) fn open(root: &Path) -> Result<Self> {
         make_private(root)?;
-        let is_new = fs_err::read_dir(root)?.next().is_none();
         let partial = root.join(format!("{PARTIAL}-{}", std::process::id()));
         // Only the file system itself can tell whether it ignores the case of letters.
         fs_err::write(&partial, "")?;
         let folds = root.join(format!("{}-{}", PARTIAL.to_uppercase(), std::process::id())).exists();
         fs_err::remove_file(&partial)?;
         let spellings = folds.then(Spellings::default);
-        Ok(Self { root: root.to_owned(), partial, is_new, known: HashSet::new(), spellings })
+        Ok(Self { root: root.to_owned(), partial, known: HashSet::new(), spellings })
     }
 
     /// Writes the container's settings. `None`: they need no file, because they are the defaults.
@@ -104,29 +108,15 @@ impl Folder {
             }
         }
         let plain = self.root.join(&relative);
-        let marked = extended(&plain, MARKED);
         let is_taken = fs_err::symlink_metadata(&plain).is_ok_and(|found| found.is_dir());
-        let (file, other) = if is_taken || listing::has_lines(&plain) { (marked, plain) } else { (plain, marked) };
+        let file = if is_taken || has_lines(&plain) { extended(&plain, MARKED) } else { plain };
         replace_unsynced(&file, &self.partial, content)?;
-        let beside = extended(&file, METADATA);
         if !metadata.is_empty() {
             let text = serde_json::to_vec_pretty(metadata).map_err(Error::other)?;
-            replace_unsynced(&beside, &self.partial, &text)?;
-        } else if !self.is_new {
-            remove(&beside)?;
+            replace_unsynced(&extended(&file, METADATA), &self.partial, &text)?;
         }
-        match media_type {
-            Some(text) => {
-                replace_unsynced(&extended(&file, MEDIA_TYPE), &self.partial, format!("{text}\n").as_bytes())?
-            }
-            None if !self.is_new => remove(&extended(&file, MEDIA_TYPE))?,
-            None => {}
-        }
-        if !self.is_new {
-            // An earlier export may have written this document under its other name.
-            remove(&other)?;
-            remove(&extended(&other, METADATA))?;
-            remove(&extended(&other, MEDIA_TYPE))?;
+        if let Some(text) = media_type {
+            replace_unsynced(&extended(&file, MEDIA_TYPE), &self.partial, format!("{text}\n").as_bytes())?;
         }
         Ok(())
     }

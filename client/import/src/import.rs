@@ -1,14 +1,18 @@
 //! An import from start to end: lists the files, creates the container if they are an export, and stores the documents.
 
-use crate::csv::CsvImport;
+use crate::compression::inner_name;
+use crate::content::ends_in;
 use crate::csv::options::CsvOptions;
-use crate::documents::Source;
-use crate::dtd_defaults::{DtdDefaults, NamedCatalog};
-use crate::listing::{Listing, Looking, Refusal, has_rows};
+use crate::documents::Reading;
+use crate::dtds::{Dtds, NamedCatalog};
+use crate::existing::Existing;
+use crate::findings::Note;
+use crate::kinds::{Looking, has_rows};
+use crate::listing::Listing;
 use crate::naming::Naming;
 use crate::numbering::Numbering;
-use crate::place::Counter;
 use crate::settings::Settings;
+use crate::source::{Failure, Source};
 use crate::split::path::SplitPath;
 use crate::store::{Done, Files, Store};
 use crate::template::Template;
@@ -38,14 +42,16 @@ pub struct ImportOptions {
     pub all: bool,
     /// Replace `xi:include` elements with the files that they refer to.
     pub xinclude: bool,
-    /// Apply an external DTD even if the document can be parsed without it.
-    pub dtd_defaults: bool,
+    /// Warn if the DTD that a document names is not among the files.
+    pub expects_dtds: bool,
     /// Locates DTDs, before any catalog among the files.
     pub catalog: Option<NamedCatalog>,
     /// Convert invalid names to the closest valid ones.
     pub rename: bool,
-    /// Skip documents that already exist.
-    pub resume: bool,
+    /// Store the wrappers of MongoDB's Extended JSON, instead of the values that they stand for.
+    pub keep_extended_json: bool,
+    /// What happens to documents whose names are taken.
+    pub existing: Existing,
 }
 
 /// Follows an import document by document, for example to draw a progress bar.
@@ -74,30 +80,37 @@ pub struct Imported {
 pub struct Import {
     options: ImportOptions,
     naming: Naming,
-    counter: Counter,
+    reading: Reading,
     listing: Listing,
-    dtd_defaults: Arc<DtdDefaults>,
+    dtds: Arc<Dtds>,
 }
 
 impl Import {
     /// Finds the files, and blocks while it does. Fails if the settings of an export cannot be read.
     pub fn list(mut options: ImportOptions) -> Result<Self, JobError> {
-        let counter = Counter::default();
         let naming = Naming::new(&options.prefix, options.rename, options.template.take());
         let looking = Looking {
             naming: &naming,
             is_csv: options.csv.is_some(),
             splits: options.split.is_some(),
             takes_all: options.all,
-            counter: &counter,
         };
         let listing = Listing::of(&options.paths, looking).map_err(|why| JobError::new(Cause::Failed, why))?;
-        let dtd_defaults = Arc::new(DtdDefaults::new(options.dtd_defaults).with_catalog(options.catalog.clone()));
-        Ok(Self { options, naming, counter, listing, dtd_defaults })
+        let dtds = Arc::new(Dtds::new(options.catalog.clone(), options.expects_dtds));
+        let reading = Reading {
+            split: options.split.clone(),
+            csv: options.csv.clone().unwrap_or_default(),
+            keeps_extended_json: options.keep_extended_json,
+            ..Reading::default()
+        };
+        for uri in &listing.naked_properties {
+            reading.findings.not_applied("properties without a document, which were left out", uri);
+        }
+        Ok(Self { options, naming, reading, listing, dtds })
     }
 
     /// Passes the documents to `take` instead of storing them, and blocks while it does.
-    pub fn read(mut self, mut take: impl FnMut(Result<Source, Refusal>) -> ControlFlow<()>) -> ControlFlow<()> {
+    pub fn read(mut self, mut take: impl FnMut(Result<Source, Failure>) -> ControlFlow<()>) -> ControlFlow<()> {
         self.take_files().read(&mut take)
     }
 
@@ -111,33 +124,35 @@ impl Import {
     ) -> Result<Imported, JobError> {
         self.check()?;
         let files = self.take_files();
-        let Self { options, counter, mut listing, dtd_defaults, .. } = self;
+        let Self { options, reading, mut listing, dtds, .. } = self;
         let client = patient(client).await?;
         if let Some(settings) = listing.settings.first() {
             create(observer, &client, &options.container, settings).await?;
         }
         // An import that resumes looks for its own documents under their original names.
-        let is_numbered = files.naming.template.is_none() && !options.resume;
+        let is_numbered = files.naming.template.is_none() && options.existing != Existing::Skip;
         let numbering = match files.found.iter().find(|found| is_numbered && found.is_numbered_input()) {
             Some(input) => Some(Box::pin(Numbering::begin(observer, &client, &options.container, &input.name)).await?),
             None => None,
         };
-        // Files that were read for the listing are read again, but standard input is read only once.
-        let listed_bytes = if listing.is_endless { 0 } else { counter.bytes() };
         progress.begin((!listing.is_endless).then(|| files.found.iter().map(|found| found.bytes).sum()));
-        let mut advance = |documents| progress.advance(documents, counter.bytes() - listed_bytes);
+        let mut advance = |documents| progress.advance(documents, reading.counter.bytes());
         advance(0);
-        let csv = files.csv.clone();
-        let store = Store::new(&client, &options.container, options.resume, numbering.as_ref());
+        let store = Store::new(&client, &options.container, options.existing, numbering.as_ref());
         let mut done = store.all(files, std::mem::take(&mut listing.refused), advance).await;
         progress.end();
-        if let Some(warning) = dtd_defaults.warning() {
+        if let Some(warning) = dtds.warning() {
             observer.warn(warning);
         }
-        csv.take_notes().iter().for_each(|note| observer.note(note));
-        let names_csv = options.paths.iter().any(|path| has_rows(&path.to_string_lossy()));
+        let notes: Vec<Note>;
+        (notes, done.unapplied) = reading.findings.take();
+        notes
+            .iter()
+            .for_each(|note| if note.is_warning { observer.warn(&note.text) } else { observer.note(&note.text) });
+        let is_table = |name: &str| has_rows(name) || ends_in(name, &["sql"]);
+        let names_csv = options.paths.iter().any(|path| is_table(inner_name(&path.to_string_lossy())));
         if names_csv && options.csv.is_none() && !done.refused.is_empty() {
-            observer.note("csv: add --csv to store each row of a CSV file as a document");
+            observer.note("csv: add --csv to store each row of a CSV file or a PostgreSQL dump as a document");
         }
         // Nothing was stored: the error is all there is to tell.
         if let Some(error) = done.ended.take_if(|_| done.documents == 0) {
@@ -151,23 +166,17 @@ impl Import {
         let mut found = std::mem::take(&mut self.listing.found);
         for file in &mut found {
             file.neighbors.expands_inclusions = self.options.xinclude;
-            file.neighbors.dtd_defaults = self.dtd_defaults.clone();
+            file.neighbors.dtds = self.dtds.clone();
         }
-        Files {
-            found,
-            split: self.options.split.clone(),
-            csv: CsvImport::new(self.options.csv.clone().unwrap_or_default()),
-            naming: std::mem::take(&mut self.naming),
-            counter: self.counter.clone(),
-        }
+        Files { found, reading: self.reading.clone(), naming: std::mem::take(&mut self.naming) }
     }
 
     /// Errors: there are no documents, or two files would become the same document.
     fn check(&mut self) -> Result<(), JobError> {
-        let Self { options, naming, listing, .. } = self;
+        let Self { options, naming, reading, listing, .. } = self;
         // An empty file, or a container without documents, is no error.
         let is_none = listing.found.is_empty() && listing.refused.is_empty() && listing.settings.is_empty();
-        if is_none && !listing.has_empty() {
+        if is_none && !listing.has_empty() && listing.naked_properties.is_empty() {
             if options.csv.is_some() {
                 return Err(
                     JobError::invalid("no CSV files were found").next("to import other files, list them explicitly")
@@ -177,7 +186,7 @@ impl Import {
             return Err(error
                 .next("to import other files, list them explicitly, or add --all to store them as binary documents"));
         }
-        let clashes = if naming.template.is_some() { Vec::new() } else { listing.clashes(options.split.as_ref()) };
+        let clashes = if naming.template.is_some() { Vec::new() } else { listing.clashes(reading) };
         if clashes.is_empty() {
             return Ok(());
         }

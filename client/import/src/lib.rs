@@ -3,21 +3,21 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | `import`, `store`, `numbering` | stores documents in a cluster |
+//! | `import`, `store`, `existing`, `numbering` | stores documents in a cluster |
 //! | `export` | reads documents from a cluster |
 //! | `names` | where a document's file is, and which document a file is; pure |
 //! | `folder` | writes documents below one folder |
 //! | `settings` | the file that holds a container's settings |
-//! | `listing` | finds the files with documents, and says why others have none |
-//! | `documents` | reads the documents in a file |
+//! | `listing`, `found`, `kinds` | finds the files with documents, and says why others have none |
+//! | `documents`, `source`, `findings` | reads the documents in a file |
 //! | `binary` | which files are binary documents, and their media types |
 //! | `clashes` | finds files that would become the same document |
 //! | `content` | what a file holds, by its first bytes |
-//! | `place`, `archive` | files on disk, on standard input, and in zip and tar archives |
-//! | `neighbors`, `dtd_defaults`, `published_catalogs`, `root` | the DTDs, entities and inclusions that documents refer to |
-//! | `members` | decompresses gzip, bzip2 and zstd |
-//! | `lines`, `split`, `utf8` | files with many documents |
-//! | `csv` | files with a document in each row |
+//! | `place`, `archive`, `compression` | files on disk, on standard input, in archives and in compressed files |
+//! | `marklogic` | the documents and metadata in the archives of mlcp and Flux |
+//! | `neighbors`, `dtds`, `published_catalogs`, `root` | the DTDs, entities and inclusions that documents refer to |
+//! | `json`, `split`, `csv` | files with many records |
+//! | `scanner`, `record`, `position` | what the readers of records share |
 //! | `naming`, `template` | which names documents get |
 //!
 //! ```text
@@ -31,48 +31,60 @@
 mod archive;
 mod binary;
 mod clashes;
+mod compression;
 mod content;
 mod csv;
 mod documents;
-mod dtd_defaults;
+mod dtds;
+mod existing;
 mod export;
 mod files;
+mod findings;
 mod folder;
+mod found;
 mod import;
+mod json;
+mod kinds;
 pub mod limits;
-mod lines;
 mod listing;
-mod members;
+mod marklogic;
 mod names;
 mod naming;
 mod neighbors;
 mod numbering;
 mod place;
+mod position;
 mod published_catalogs;
+mod record;
 mod root;
+mod scanner;
 mod settings;
+mod source;
 mod split;
 mod store;
 mod template;
-mod utf8;
 
 #[cfg(test)]
 mod listing_test;
+#[cfg(test)]
+mod records_test;
 
 pub use binary::{by_extension, is_plain_schema};
-pub use content::has_values;
 pub use csv::dates::DateFormat;
 pub use csv::numbers::Decimal;
-pub use csv::options::{CsvOptions, Quote};
-pub use documents::Source;
-pub use dtd_defaults::{DtdDefaults, NamedCatalog};
+pub use csv::options::{CsvOptions, Escapes, Quote};
+pub use dtds::{Dtds, NamedCatalog};
+pub use existing::Existing;
 pub use export::{Export, Exported};
 pub use files::{create_private_folder, from_json, make_private, private_file, replace, replace_unsynced, sync_tree};
+pub use findings::Unapplied;
 pub use import::{Import, ImportOptions, ImportProgress, Imported, shortened};
-pub use listing::{Listing, Refusal};
+pub use json::values::has_values;
+pub use listing::Listing;
 pub use names::PARTIAL;
 pub use neighbors::Neighbors;
 pub use phoenixmldb_backup::storage::sync_entry;
+pub use source::{Failure, Refusal, Source, Stop};
 pub use split::path::SplitPath;
 pub use store::Done;
 pub use template::Template;

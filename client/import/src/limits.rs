@@ -19,12 +19,33 @@ pub const CSV_TOP_ROWS_MAX: usize = 50;
 /// Most rows that `--skip-footer` skips, in rows: they are held in memory, and no report has longer footnotes.
 pub const CSV_FOOTER_ROWS_MAX: u16 = 100;
 
-/// Text of a CSV file that may be read again after stray quotes however small the file is, in bytes.
-pub const CSV_REREAD_BYTES_MIN: usize = 1 << 20;
+/// Text from its first byte above 7F on that decides the encoding of a CSV file, in bytes.
+pub const CSV_ENCODING_SAMPLE_BYTES: usize = 256 << 10;
 
-/// How many times its size a CSV file may be read again beyond that. If every line opens a quote that the following
-/// lines keep open, the work would otherwise be quadratic.
-pub const CSV_REREAD_FACTOR: usize = 4;
+/// Fewest bytes above 7F from which an encoding other than the Western one is inferred. A few words fit many encodings.
+pub const CSV_ENCODING_EVIDENCE_BYTES_MIN: usize = 100;
+
+/// Text of a file that may be read again after broken records however small the file is, in bytes.
+pub const REREAD_BYTES_MIN: usize = 1 << 20;
+
+/// How many times its size a file may be read again beyond that. If every line opens a quote or a bracket that the
+/// following lines keep open, the work would otherwise be quadratic.
+pub const REREAD_FACTOR: usize = 4;
+
+/// Most of a record that is kept while its end is searched for, in bytes: the largest document, and the record after it.
+pub const SCANNED_BYTES_MAX: usize = phoenixmldb_types::limits::DOCUMENT_BYTES_MAX + (8 << 20);
+
+/// Most of standard input that is read to recognize its format, in bytes: several blocks of any compression.
+pub const PEEKED_BYTES_MAX: usize = 16 << 20;
+
+/// Most names of records that are remembered to find the one after a broken record. A bibliography has about ten.
+pub const RECORD_NAMES_MAX: usize = 32;
+
+/// Most open elements that one end tag closes in a broken record, in levels, which keeps the search for its start tag short.
+pub const MISNESTED_LEVELS_MAX: usize = 64;
+
+/// Most DTDs that an import keeps parsed: DITA has about ten document types.
+pub const CACHED_DTDS_MAX: usize = 16;
 
 /// Memory for unpacking xz, in KiB: four times what its strongest preset needs. A file can ask for gigabytes.
 pub const XZ_KIB_MAX: u32 = 256 * 1024;
@@ -49,9 +70,9 @@ pub const ARCHIVE_PATHS_BYTES_MAX: usize = 1 << 30;
 /// them into memory.
 pub const TAR_HEADERS_BYTES_MAX: u64 = 16 << 20;
 
-/// Memory for the open elements of a file that is split, in bytes: their names and what they pass on. Two of the longest
-/// tags fit, or two million levels.
-pub const OPEN_ELEMENTS_BYTES_MAX: usize = 128 << 20;
+/// Most open elements, objects or arrays in a file that is split, in levels. Unclosed records add to them, so this is far
+/// more than a document may have.
+pub const OPEN_ELEMENTS_MAX: usize = 2_000_000;
 
 /// Most that is read for the DTD, entities and inclusions of one document, in bytes: several times the largest books.
 pub const REFERENCED_BYTES_MAX: usize = 256 << 20;
@@ -61,10 +82,6 @@ pub const REFERENCE_BYTES: usize = 1 << 10;
 
 /// Most text of the catalogs that an import keeps parsed, in bytes: every directory may have one.
 pub const CACHED_CATALOG_BYTES_MAX: usize = 64 << 20;
-
-/// DTD text that an import parses only to find out whether it must warn about attribute defaults, in bytes. Beyond that it
-/// warns without knowing, because a large DTD takes longer to parse than its documents.
-pub const COMPARED_DTD_BYTES_MAX: usize = 256 << 20;
 
 /// Calls in flight at once: enough to keep every shard of a small cluster busy.
 pub const CALLS_MAX: usize = 32;

@@ -1,90 +1,32 @@
 //! Finds documents in files, folders and archives, by their content, and gives a reason for each file that is none.
 
 use crate::archive::{Archive, Entry, spool};
-use crate::binary::{self, DTD_PARTS};
-use crate::content::{Content, begins_with_array, declares_xml, ends_in, has_values, whole};
-use crate::limits::{HEAD_BYTES, XZ_KIB_MAX};
-use crate::members;
-use crate::names::{self, CONTAINER, MEDIA_TYPE, METADATA};
+use crate::compression::{advice, inner_name};
+use crate::content::{Content, beginning, ends_in, whole};
+use crate::found::{Found, Kind, STANDARD_INPUT, Sidecar};
+use crate::json::values::has_values;
+use crate::kinds::{ARCHIVE, CSV, EMPTY, Looking, NoDocument, kind_of, media_type_of};
+use crate::marklogic;
+use crate::names::{self, CONTAINER, MEDIA_TYPE, METADATA, relative_name};
 use crate::naming::Naming;
 use crate::neighbors::Neighbors;
-use crate::place::{Counter, Place, Unpacked};
+use crate::place::{Counter, Place};
 use crate::root::Root;
 use crate::settings::Settings;
-use lzma_rust2::XzReader;
+use crate::source::Refusal;
 use phoenixmldb_backup::job::extended;
-use phoenixmldb_types::{DocumentName, MediaType, shell};
-use phoenixmldb_xdm::ParseOptions;
-use phoenixmldb_xdm::json::parse_document;
+use phoenixmldb_types::{DocumentName, shell};
 use std::collections::HashMap;
-use std::fs::File;
-use std::io::{BufRead, BufReader, Cursor, ErrorKind, Read};
+use std::io::BufRead;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-
-/// Endings of files that are meant to be documents: the cluster reports those that are not well-formed. All other files
-/// are documents if they are well-formed.
-const DOCUMENTS: [&str; 31] = [
-    "xml", "json", "atom", "collada", "dae", "dita", "ditamap", "docbook", "fo", "geojson", "gml", "gpx", "jsonld",
-    "kml", "mathml", "mei", "musicxml", "owl", "rdf", "rng", "rss", "sch", "svg", "tei", "wsdl", "xhtml", "xlf",
-    "xliff", "xsd", "xsl", "xslt",
-];
-
-/// Endings of files in which every line is a document.
-const VALUES: [&str; 2] = ["ndjson", "jsonl"];
+use walkdir::WalkDir;
 
 /// The last part of the first name, where a file has several documents.
 const FIRST: &str = "1.json";
 
-/// How documents lie in a file.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Kind {
-    /// The file is a document.
-    Whole,
-    /// Each JSON value is a document, or is split separately if there is a `--split`.
-    Values,
-    /// Each element at the path of `--split` is a document.
-    Split,
-    /// Each row of CSV is a document.
-    Rows,
-}
-
-/// A file with documents.
-#[derive(Clone, Debug)]
-pub(crate) struct Found {
-    /// The path, for messages.
-    pub path: String,
-    pub place: Place,
-    /// The file with the metadata, which need not exist on disk.
-    pub beside: Option<Place>,
-    /// The name of the document; if there are several, the prefix of their names.
-    pub name: String,
-    pub kind: Kind,
-    /// Present if the file is a binary document.
-    pub media_type: Option<String>,
-    pub neighbors: Neighbors,
-    pub bytes: u64,
-}
-
-/// What messages call the path `-`.
-const STANDARD_INPUT: &str = "standard input";
-
-impl Found {
-    /// Whether this is standard input with several documents, whose default names are nothing but their positions.
-    #[must_use]
-    pub(crate) fn is_numbered_input(&self) -> bool {
-        self.path == STANDARD_INPUT && matches!(self.place, Place::Once(_)) && self.kind != Kind::Whole
-    }
-}
-
-/// A document that was not stored or written, or a file that is none.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Refusal {
-    /// File or name of the document, or both.
-    pub what: String,
-    /// The explanation for the user.
-    pub why: String,
-}
+/// Files that show a zip archive to be an Excel or OpenDocument workbook.
+const WORKBOOK_PARTS: [&str; 3] = ["xl/workbook.xml", "xl/workbook.bin", "content.xml"];
 
 /// What there is to import.
 #[derive(Debug, Default)]
@@ -103,107 +45,25 @@ pub struct Listing {
     pub composed: usize,
     /// Files that were named themselves and hold a JSON array, which people may mean as many documents.
     pub arrays: Vec<String>,
+    /// The URIs in MarkLogic archives that have properties, but no document.
+    pub(crate) naked_properties: Vec<String>,
     /// Whether there is standard input, whose length nobody knows.
     pub(crate) is_endless: bool,
     /// Whether the archive that is being listed holds an export.
     is_archive_exported: bool,
 }
 
-/// How files are looked at.
-#[derive(Clone, Copy)]
-pub(crate) struct Looking<'a> {
-    pub naming: &'a Naming,
-    /// Whether the files are read as CSV.
-    pub is_csv: bool,
-    /// Whether the files are split.
-    pub splits: bool,
-    /// Whether files that are not XML or JSON become binary documents.
-    pub takes_all: bool,
-    pub counter: &'a Counter,
-}
-
-/// Whether each line of a file is a document, by its ending.
-#[must_use]
-pub(crate) fn has_lines(path: &Path) -> bool {
-    ends_in(&path.to_string_lossy(), &VALUES)
-}
-
-/// Whether a file is CSV, by its ending.
-#[must_use]
-pub(crate) fn has_rows(name: &str) -> bool {
-    ends_in(name, &["csv", "tsv", "tab"])
-}
-
-/// Files that show a zip archive to be an Excel or OpenDocument workbook.
-const WORKBOOK_PARTS: [&str; 3] = ["xl/workbook.xml", "xl/workbook.bin", "content.xml"];
-
-/// What the names of compressed files end with. The rest is the name of what they hold.
-const COMPRESSED: [&str; 4] = [".gz", ".zst", ".bz2", ".xz"];
-
-const EMPTY: &str = "empty";
-const ARCHIVE: &str = "an archive or compressed file, which is imported only when named explicitly";
-
-/// How a JSON text is read for `--split`. Whatever its ending promises, it may be a single array, which has to be streamed.
-fn kind_to_split(name: &str, head: &[u8], has_values: bool) -> Kind {
-    if has_values || (ends_in(name, &VALUES) && !begins_with_array(head)) { Kind::Values } else { Kind::Split }
-}
-
-/// The media type of a file that is to be a binary document: `export` has written it as one, or `--all` is given and the
-/// file is not XML or JSON. `beside` is the file in which `export` has put the media type. Error: that file is not valid.
-fn media_type_of(
-    place: &Place,
-    name: &str,
-    beside: Option<&Place>,
-    looking: Looking<'_>,
-) -> Result<Option<String>, String> {
-    if let Some(beside) = beside {
-        return binary::exported(beside).map(Some);
-    }
-    if !looking.takes_all || ends_in(name, &DOCUMENTS) {
-        return Ok(None);
-    }
-    if place.head().is_ok_and(|head| Content::of(&head) == Content::AppleDouble) {
-        return Ok(None);
-    }
-    let is_binary =
-        binary::is_verbatim_text(name) || kind_of(place, name, Looking { splits: false, ..looking }).is_err();
-    Ok(is_binary.then(|| binary::by_extension(name).unwrap_or(MediaType::UNKNOWN).to_owned()))
-}
-
-/// How documents lie in a file of a folder or an archive. Error: why the file is none.
-fn kind_of(place: &Place, path: &str, looking: Looking<'_>) -> Result<Kind, String> {
-    let splits = looking.splits;
-    // What cannot be read is reported when its turn comes.
-    let Ok(head) = place.head() else { return Ok(Kind::Whole) };
-    let is_meant = ends_in(path, &DOCUMENTS) || declares_xml(&head) && !ends_in(path, &DTD_PARTS);
-    let has_several = || place.read(&Counter::default(), has_values).flatten().is_ok_and(|(_, has)| has);
-    match Content::of(&head) {
-        Content::Empty => Err(EMPTY.to_owned()),
-        Content::Zip
-        | Content::Tar
-        | Content::Gzip
-        | Content::Zstd
-        | Content::Bzip2
-        | Content::Xz
-        | Content::Packed(..) => Err(ARCHIVE.to_owned()),
-        Content::AppleDouble => Err("macOS metadata file".to_owned()),
-        _ if looking.is_csv && has_rows(path) => Ok(Kind::Rows),
-        _ if looking.is_csv => Err("not named .csv, .tsv or .tab".to_owned()),
-        Content::Json if splits => Ok(kind_to_split(path, &head, has_several())),
-        _ if ends_in(path, &VALUES) => Ok(Kind::Values),
-        Content::Markup if splits => Ok(Kind::Split),
-        Content::Json if has_several() => Ok(Kind::Values),
-        Content::Markup | Content::Json | Content::Other if is_meant => Ok(Kind::Whole),
-        Content::Markup | Content::Json => match place.read(&Counter::default(), whole) {
-            Ok(Ok(text)) => match parse_document(&text, &ParseOptions::default()) {
-                Ok(_) => Ok(Kind::Whole),
-                Err(error) => Err(format!("not well-formed: {error}")),
-            },
-            // Too long, or not to be read: it is reported when its turn comes.
-            Ok(Err(_)) | Err(_) => Ok(Kind::Whole),
-        },
-        Content::Other => Err("neither XML nor JSON".to_owned()),
-    }
+/// Lists the files of an archive, which is first copied to a temporary file unless it is one already.
+fn open_archive(place: &Place, content: Content) -> std::io::Result<(Arc<Mutex<Archive>>, Vec<Entry>)> {
+    let counter = Counter::default();
+    let file = match place {
+        Place::Disk(path) => fs_err::File::open(path)?.into_file(),
+        Place::Archive(..) | Place::Once(_) | Place::Compressed(..) => {
+            place.read(&counter, |from: &mut dyn BufRead| spool(from, &|| counter.bytes()))??
+        }
+    };
+    let (archive, entries) = if content == Content::Zip { Archive::zip(file) } else { Archive::tar(file) }?;
+    Ok((Arc::new(Mutex::new(archive)), entries))
 }
 
 impl Listing {
@@ -214,118 +74,115 @@ impl Listing {
     pub(crate) fn of(paths: &[PathBuf], looking: Looking<'_>) -> Result<Self, String> {
         let mut listing = Self::default();
         for path in paths {
-            let shown = path.display().to_string();
             if path == Path::new("-") {
                 listing.is_endless = true;
-                listing.stream(STANDARD_INPUT, "", Box::new(looking.counter.count(std::io::stdin())), looking)?;
+                let input = Found::new(STANDARD_INPUT.to_owned(), Place::once(std::io::stdin()), String::new(), 0);
+                listing.file(Found { is_named: true, ..input }, None, looking)?;
             } else if path.is_dir() {
                 listing.settings.extend(Settings::read(&path.join(CONTAINER))?);
-                listing.below(path, path, looking);
+                listing.below(path, looking)?;
             } else {
-                listing.single(path, &shown, looking)?;
+                let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+                listing.on_disk(path, name, Neighbors::of_file(path), true, looking)?;
             }
         }
         Ok(listing)
     }
 
-    /// Adds a file of the command line: it is taken whatever its ending, and archives are opened.
-    fn single(&mut self, path: &Path, shown: &str, looking: Looking<'_>) -> Result<(), String> {
-        let place = Place::Disk(path.to_owned());
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let head = place.head();
-        // What cannot be read is reported when its turn comes.
-        let content = head.as_ref().map_or(Content::Other, |head| Content::of(head));
-        let bytes = fs_err::metadata(path).map_or(0, |found| found.len());
-        // An archive that is named explicitly is opened, unless it is an exported document.
-        let is_archive = matches!(
-            content,
-            Content::Zip | Content::Tar | Content::Gzip | Content::Zstd | Content::Bzip2 | Content::Xz
-        );
-        if self.add_binary_file(path, &name, Looking { takes_all: looking.takes_all && !is_archive, ..looking }) {
-            return Ok(());
-        }
-        match content {
-            Content::Empty => self.pass_over(shown, EMPTY),
-            Content::Packed(name, unpack) => {
-                self.refuse(shown, unpacking(name, &format!("{unpack} {}", shell::path(shown))))
-            }
-            Content::Zip | Content::Tar => match fs_err::File::open(path) {
-                Ok(file) => self.archive(shown, file.into_file(), content, looking)?,
-                Err(error) => self.refuse(shown, error.to_string()),
-            },
-            Content::Gzip | Content::Zstd | Content::Bzip2 | Content::Xz => match fs_err::File::open(path) {
-                Ok(file) => {
-                    let name = COMPRESSED.iter().find_map(|ending| name.strip_suffix(ending)).unwrap_or(&name);
-                    self.stream(shown, name, Box::new(looking.counter.count(file)), looking)?;
-                    // What is counted is the file as it is on disk.
-                    let last = self.found.last_mut().filter(|found| matches!(found.place, Place::Once(_)));
-                    last.into_iter().for_each(|found| found.bytes = bytes);
+    /// Adds the files below a folder, sorted by name. Symbolic links to folders are not followed.
+    fn below(&mut self, folder: &Path, looking: Looking<'_>) -> Result<(), String> {
+        let root = Root::Folder(Arc::new(folder.to_owned()));
+        for entry in WalkDir::new(folder).min_depth(1).sort_by_file_name() {
+            match entry {
+                Err(error) => self.refuse(&error.path().unwrap_or(folder).display().to_string(), error.to_string()),
+                // Metadata is read together with its document.
+                Ok(entry) if entry.file_type().is_dir() || names::is_beside(&entry.file_name().to_string_lossy()) => {}
+                Ok(entry) if entry.file_type().is_file() || entry.path().is_file() => {
+                    let name = relative_name(entry.path(), folder);
+                    let neighbors = Neighbors::new(root.clone(), &name);
+                    self.on_disk(entry.path(), name, neighbors, false, looking)?;
                 }
-                Err(error) => self.refuse(shown, error.to_string()),
-            },
-            _ if looking.is_csv => {
-                let path = shown.to_owned();
-                self.add(
-                    Found {
-                        path,
-                        place,
-                        beside: None,
-                        name,
-                        kind: Kind::Rows,
-                        media_type: None,
-                        neighbors: Neighbors::default(),
-                        bytes,
-                    },
-                    looking.naming,
-                );
-            }
-            Content::Markup | Content::Json | Content::Other | Content::AppleDouble => {
-                let kind = kind_of(&place, &name, looking).unwrap_or(Kind::Whole);
-                if content == Content::Json && kind != Kind::Split && head.is_ok_and(|head| begins_with_array(&head)) {
-                    // Whatever its ending promises, the file may hold a single array, and not one on each line.
-                    let read = place.read(&Counter::default(), has_values).flatten();
-                    self.arrays.extend(read.is_ok_and(|(_, has_values)| !has_values).then(|| shown.to_owned()));
+                Ok(entry) => {
+                    self.pass_over(
+                        &entry.path().display().to_string(),
+                        "a socket, a link to a directory, or a broken link",
+                    );
                 }
-                let beside = Some(Place::Disk(extended(path, METADATA)));
-                self.add(
-                    Found {
-                        path: shown.to_owned(),
-                        place,
-                        beside,
-                        name,
-                        kind,
-                        media_type: None,
-                        neighbors: Neighbors::of_file(path),
-                        bytes,
-                    },
-                    looking.naming,
-                );
             }
         }
         Ok(())
     }
 
-    /// Adds what can be read only once. `name` is empty if it has none.
-    fn stream(
+    fn on_disk(
         &mut self,
-        shown: &str,
-        name: &str,
-        from: Box<dyn Read + Send>,
+        path: &Path,
+        name: String,
+        neighbors: Neighbors,
+        is_named: bool,
         looking: Looking<'_>,
     ) -> Result<(), String> {
-        let mut from = BufReader::new(from);
-        let packed = from.fill_buf().map_or(Content::Other, Content::of);
-        let mut from: Box<dyn BufRead + Send> = match packed {
-            Content::Gzip => Box::new(BufReader::new(Unpacked(members::gzip(from)))),
-            Content::Bzip2 => Box::new(BufReader::new(Unpacked(members::bzip2(from)))),
-            Content::Xz => Box::new(BufReader::new(Unpacked(XzReader::new_mem_limit(from, true, XZ_KIB_MAX)))),
-            Content::Zstd => match members::zstd(from) {
-                Ok(text) => Box::new(BufReader::new(Unpacked(text))),
-                Err(error) => {
-                    self.refuse(shown, error.to_string());
-                    return Ok(());
-                }
-            },
+        let about = path.metadata().ok();
+        let place = match about.as_ref().filter(|about| !about.is_file()).map(|_| fs_err::File::open(path)) {
+            // A named pipe, such as the shell makes of `<(command)`, cannot be opened again.
+            Some(Ok(pipe)) => Place::once(pipe),
+            Some(Err(_)) | None => Place::Disk(path.to_owned()),
+        };
+        let found = Found::new(path.display().to_string(), place, name, about.map_or(0, |about| about.len()));
+        let sidecar = Sidecar::Exported(Place::Disk(extended(path, METADATA)));
+        let media_type_file = Some(extended(path, MEDIA_TYPE)).filter(|file| file.exists()).map(Place::Disk);
+        self.file(Found { sidecar, neighbors, is_named, ..found }, media_type_file.as_ref(), looking)
+    }
+
+    /// Adds a file, or says why not. `media_type_file` is what `export` has written beside a binary document.
+    fn file(&mut self, found: Found, media_type_file: Option<&Place>, looking: Looking<'_>) -> Result<(), String> {
+        let path = found.path.clone();
+        match self.look_at(found, media_type_file, looking) {
+            Ok(Some((archive, content))) => return self.archive(&archive, content, looking),
+            Ok(None) => {}
+            Err(NoDocument::Skipped(why)) => self.pass_over(&path, &why),
+            Err(NoDocument::Rejected(why)) => self.refuse(&path, why),
+        }
+        Ok(())
+    }
+
+    /// Adds a file with documents, or returns one that is an archive.
+    fn look_at(
+        &mut self,
+        mut found: Found,
+        media_type_file: Option<&Place>,
+        looking: Looking<'_>,
+    ) -> Result<Option<(Found, Content)>, NoDocument> {
+        let head_of = |place: &Place| place.head().map_err(|error| NoDocument::Rejected(error.to_string()));
+        let mut head = head_of(&found.place)?;
+        let is_packed = matches!(Content::of(&head), Content::Zip | Content::Tar | Content::Compressed(_));
+        let takes_all = looking.takes_all && !(found.is_named && is_packed) && !found.place.is_read_once();
+        let media_type = media_type_of(&found, &head, media_type_file, Looking { takes_all, ..looking });
+        if let Some(media_type) = media_type.map_err(NoDocument::Rejected)? {
+            self.add(Found { media_type: Some(media_type), ..found }, looking.naming);
+            return Ok(None);
+        }
+        if let Content::Compressed(compression) = Content::of(&head) {
+            found.place = Place::Compressed(Box::new(found.place), compression);
+            found.name = inner_name(&found.name).to_owned();
+            head = head_of(&found.place)?;
+        }
+        let content = Content::of(&head);
+        match content {
+            Content::Compressed(_) => return Err(NoDocument::Rejected("it is compressed twice".to_owned())),
+            Content::Zip | Content::Tar if found.is_named => return Ok(Some((found, content))),
+            // MarkLogic's tools write a directory of archives.
+            Content::Zip if matches!(found.place, Place::Disk(_)) && ends_in(&found.name, &["zip"]) => {
+                return Ok(Some((found, content)));
+            }
+            Content::Packed(format, command) if found.is_named => {
+                let file = if let Place::Disk(path) = &found.place {
+                    format!(" {}", shell::path(path))
+                } else {
+                    String::new()
+                };
+                let next = advice(&format!("{command}{file}"));
+                return Err(NoDocument::Rejected(format!("unsupported compression format {format}; {next}")));
+            }
             Content::Empty
             | Content::Markup
             | Content::Json
@@ -333,181 +190,101 @@ impl Listing {
             | Content::Tar
             | Content::Packed(..)
             | Content::AppleDouble
-            | Content::Other => Box::new(from),
-        };
-        let (head, has_values) = match has_values(&mut *from) {
-            Ok(read) => read,
-            Err(error) if packed == Content::Xz && error.kind() == ErrorKind::OutOfMemory => {
-                let why = format!("decompressing it requires more than {} MiB of memory", XZ_KIB_MAX / 1024);
-                self.refuse(shown, format!("{why}; {}", unpack("xz -dc")));
-                return Ok(());
-            }
-            Err(error) => {
-                self.refuse(shown, error.to_string());
-                return Ok(());
-            }
-        };
-        let blank = head.len() - head.trim_ascii_start().len();
-        let content = Content::of(&head[if blank < HEAD_BYTES { 0 } else { blank }..]);
-        let split_json = kind_to_split(name, &head, has_values);
-        let mut from = Cursor::new(head).chain(from);
-        let kind = match content {
-            Content::Empty => {
-                self.pass_over(shown, EMPTY);
-                return Ok(());
-            }
-            Content::Packed(name, unpack) => {
-                self.refuse(shown, unpacking(name, unpack));
-                return Ok(());
-            }
-            Content::Gzip | Content::Zstd | Content::Bzip2 | Content::Xz => {
-                self.refuse(shown, "it is compressed twice".to_owned());
-                return Ok(());
-            }
-            Content::Zip | Content::Tar => {
-                let counter = looking.counter.clone();
-                return match spool(&mut from, &|| counter.bytes()) {
-                    Ok(file) => self.archive(shown, file, content, looking),
-                    Err(error) => {
-                        self.refuse(shown, error.to_string());
-                        Ok(())
-                    }
-                };
-            }
-            _ if looking.is_csv => Kind::Rows,
-            Content::Markup if looking.splits => Kind::Split,
-            Content::Json if looking.splits => split_json,
-            _ if has_values || ends_in(name, &VALUES) => Kind::Values,
-            Content::Markup | Content::Json | Content::Other | Content::AppleDouble => Kind::Whole,
-        };
-        if name.is_empty() && kind == Kind::Whole && looking.naming.template.is_none() {
-            let each = if content == Content::Json { "/array/_" } else { "/ELEMENT/ELEMENT" };
-            self.refuse(
-                shown,
-                format!("the input is a single document: name it with --name o1.xml, or split it with --split {each}"),
-            );
-            return Ok(());
+            | Content::Other => {}
         }
-        let (path, name, place) = (shown.to_owned(), name.to_owned(), Place::once(from));
-        self.add(
-            Found {
-                path,
-                place,
-                beside: None,
-                name,
-                kind,
-                media_type: None,
-                neighbors: Neighbors::default(),
-                bytes: 0,
-            },
-            looking.naming,
-        );
-        Ok(())
+        found.kind = kind_of(&found.place, &found.name, &head, found.is_named, looking)?;
+        if found.name.is_empty() && found.kind == Kind::Whole && looking.naming.template.is_none() {
+            let each = if content == Content::Json { "/array/_" } else { "/ELEMENT/ELEMENT" };
+            let next = format!("name it with --name o1.xml, or split it with --split {each}");
+            return Err(NoDocument::Rejected(format!("the input is a single document: {next}")));
+        }
+        // Whatever its extension promises, the file may hold a single array, and not one on each line.
+        let may_be_list = found.is_named && matches!(found.kind, Kind::Whole | Kind::Values) && !looking.splits;
+        if may_be_list && beginning(&head).starts_with('[') && matches!(found.place.peek(has_values), Ok(Ok(false))) {
+            self.arrays.push(found.path.clone());
+        }
+        self.add(found, looking.naming);
+        Ok(None)
     }
 
-    /// Adds the files of an archive, sorted by name.
-    fn archive(&mut self, shown: &str, file: File, content: Content, looking: Looking<'_>) -> Result<(), String> {
-        let opened = if content == Content::Zip { Archive::zip(file) } else { Archive::tar(file) };
-        let (archive, entries) = match opened {
+    /// Adds the files of an archive, sorted by name. Only one that was named or comes from MarkLogic is imported.
+    fn archive(&mut self, of: &Found, content: Content, looking: Looking<'_>) -> Result<(), String> {
+        let shown = of.path.as_str();
+        let (archive, entries) = match open_archive(&of.place, content) {
             Ok(opened) => opened,
             Err(error) => {
                 self.refuse(shown, error.to_string());
                 return Ok(());
             }
         };
+        let place = |number: usize| Place::Archive(archive.clone(), number);
+        if let Some(contents) = marklogic::contents(shown, &entries, &place) {
+            self.marklogic(shown, contents, looking);
+            return Ok(());
+        }
+        if !of.is_named {
+            self.pass_over(shown, ARCHIVE);
+            return Ok(());
+        }
         if looking.is_csv && entries.iter().any(|entry| WORKBOOK_PARTS.contains(&entry.path.as_str())) {
             self.refuse(shown, "it is a spreadsheet workbook; save the sheet as CSV".to_owned());
             return Ok(());
         }
-        let archive = Arc::new(Mutex::new(archive));
-        let place = |number: usize| Place::Archive(archive.clone(), number);
-        let mut files: Vec<(Vec<String>, &Entry)> = Vec::new();
-        for entry in &entries {
-            let path = format!("{shown}/{}", entry.path);
-            match &entry.parts {
-                Ok(parts) => files.push((parts.clone(), entry)),
-                Err(why) if entry.is_link => self.pass_over(&path, why),
-                Err(why) => self.refuse(&path, (*why).to_owned()),
-            }
-        }
-        files.sort_by(|(first, _), (second, _)| first.cmp(second));
+        let mut files: Vec<(&[String], &Entry)> =
+            entries.iter().filter_map(|entry| Some((self.parts(shown, entry)?, entry))).collect();
+        files.sort_by_key(|(parts, _)| *parts);
         let numbers = files.iter().map(|(parts, entry)| (parts.join("/"), entry.number));
         let root = Root::Archive(archive.clone(), Arc::new(numbers.collect()));
+        let (sidecars, files): (Vec<_>, Vec<_>) =
+            files.into_iter().partition(|(parts, _)| parts.last().is_some_and(|file| names::is_beside(file)));
         let mut besides = HashMap::<String, usize>::new();
-        for (parts, entry) in files.iter().filter(|(parts, _)| parts.last().is_some_and(|file| names::is_beside(file)))
-        {
+        for (parts, entry) in sidecars {
             if besides.insert(parts.join("/"), entry.number).is_some() {
-                self.refuse(
-                    &format!("{shown}/{}", entry.path),
-                    "the archive contains several files with this path".to_owned(),
-                );
+                self.refuse(&entry_path(shown, entry), "the archive contains several files with this path".to_owned());
             }
         }
         self.is_archive_exported = besides.keys().any(|path| path.rsplit('/').next() == Some(CONTAINER));
         if let Some(number) = besides.get(CONTAINER) {
-            let text = place(*number).read(&Counter::default(), whole).map_err(|error| error.to_string()).flatten()?;
+            let text = place(*number).peek(whole).map_err(|error| error.to_string()).flatten()?;
             self.settings.push(Settings::parse(&text, &format!("{shown}/{CONTAINER}"))?);
         }
-        for (parts, entry) in files.iter().filter(|(parts, _)| parts.last().is_some_and(|file| !names::is_beside(file)))
-        {
-            let (path, name) = (format!("{shown}/{}", entry.path), parts.join("/"));
+        for (parts, entry) in files.into_iter().filter(|(parts, _)| !parts.is_empty()) {
+            let name = parts.join("/");
             let beside = |suffix: &str| besides.get(&format!("{name}{suffix}")).map(|number| place(*number));
-            let file = Found {
-                path: path.clone(),
-                place: place(entry.number),
-                beside: beside(METADATA),
-                name: name.clone(),
-                kind: Kind::Whole,
-                media_type: None,
-                neighbors: Neighbors::default(),
-                bytes: entry.bytes,
+            let found = Found {
+                sidecar: beside(METADATA).map_or(Sidecar::None, Sidecar::Exported),
+                neighbors: Neighbors::new(root.clone(), &name),
+                ..Found::new(entry_path(shown, entry), place(entry.number), name.clone(), entry.bytes)
             };
-            if self.add_binary(file, beside(MEDIA_TYPE).as_ref(), looking) {
-                continue;
-            }
-            match kind_of(&place(entry.number), &name, looking) {
-                Ok(kind) => {
-                    let beside = besides.get(&format!("{name}{METADATA}")).map(|number| place(*number));
-                    let (place, bytes) = (place(entry.number), entry.bytes);
-                    let neighbors = Neighbors::new(root.clone(), &name);
-                    self.add(
-                        Found { path, place, beside, name, kind, media_type: None, neighbors, bytes },
-                        looking.naming,
-                    );
-                }
-                Err(why) => self.pass_over(&path, &why),
-            }
+            self.file(found, beside(MEDIA_TYPE).as_ref(), looking)?;
         }
         Ok(())
     }
 
-    /// Adds or refuses a file if it is to be a binary document, and returns whether it is.
-    fn add_binary(&mut self, found: Found, media_type_file: Option<&Place>, looking: Looking<'_>) -> bool {
-        match media_type_of(&found.place, &found.name, media_type_file, looking) {
-            Ok(None) => return false,
-            Ok(media_type) => self.add(Found { media_type, ..found }, looking.naming),
-            Err(why) => self.refuse(&found.path, why),
+    /// The parts of an entry's path. `None`: it is not read, which has been reported.
+    fn parts<'e>(&mut self, archive: &str, entry: &'e Entry) -> Option<&'e [String]> {
+        match &entry.parts {
+            Ok(parts) => return Some(parts),
+            Err(why) if entry.is_link => self.pass_over(&entry_path(archive, entry), why),
+            Err(why) => self.refuse(&entry_path(archive, entry), (*why).to_owned()),
         }
-        true
+        None
     }
 
-    /// As [`Self::add_binary`], for a file on disk.
-    fn add_binary_file(&mut self, path: &Path, name: &str, looking: Looking<'_>) -> bool {
-        let media_type_file = Some(extended(path, MEDIA_TYPE)).filter(|file| file.exists()).map(Place::Disk);
-        if media_type_file.is_none() && !looking.takes_all {
-            return false;
+    fn marklogic(&mut self, shown: &str, contents: marklogic::Contents<'_>, looking: Looking<'_>) {
+        if looking.splits || looking.is_csv {
+            return self.refuse(shown, "it is a MarkLogic archive; import it without --split and --csv".to_owned());
         }
-        let found = Found {
-            path: path.display().to_string(),
-            place: Place::Disk(path.to_owned()),
-            beside: Some(Place::Disk(extended(path, METADATA))),
-            name: name.to_owned(),
-            kind: Kind::Whole,
-            media_type: None,
-            neighbors: Neighbors::default(),
-            bytes: path.metadata().map_or(0, |found| found.len()),
-        };
-        self.add_binary(found, media_type_file.as_ref(), looking)
+        for entry in contents.orphans {
+            self.refuse(&entry_path(shown, entry), "the archive has this metadata, but not its document".to_owned());
+        }
+        self.naked_properties.extend(contents.naked_properties);
+        for (entry, place, document) in contents.documents {
+            if let Some(parts) = self.parts(shown, entry) {
+                let found = Found::new(entry_path(shown, entry), place, parts.join("/"), entry.bytes);
+                self.add(Found { sidecar: Sidecar::MarkLogic(document), ..found }, looking.naming);
+            }
+        }
     }
 
     /// Whether a file is part of an export, which has a file with settings unless they are the defaults.
@@ -516,20 +293,20 @@ impl Listing {
         if found.name.contains("%3a") {
             return true;
         }
-        let place = &found.place;
-        if let Place::Disk(path) = place {
-            let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
+        if let Some(path) = found.place.file() {
+            let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
             return path.ancestors().any(|folder| folder.join(CONTAINER).is_file());
         }
-        matches!(place, Place::Archive(..)) && self.is_archive_exported
+        !found.place.is_read_once() && self.is_archive_exported
     }
 
     /// Adds a file whose name is still a path.
     fn add(&mut self, mut found: Found, naming: &Naming) {
-        // Earlier releases did not decode `:` and `%`, and a repeated import must replace the same documents.
+        // Earlier releases did not decode `:` and `%`, and a repeated import must find the same documents.
         let keeps_old_name =
             |name: &DocumentName| naming.rename && name.as_str().contains([':', '%']) && !self.is_exported(&found);
-        let exact = names::document(&found.name).filter(|name| !keeps_old_name(name));
+        let is_uri = matches!(found.sidecar, Sidecar::MarkLogic(_));
+        let exact = names::document(&found.name).filter(|name| !is_uri && !keeps_old_name(name));
         let is_exact = exact.is_some();
         let path = naming.prefix.clone() + exact.as_ref().map_or(&*found.name, DocumentName::as_str);
         // Of several documents the first stands for all.
@@ -561,55 +338,23 @@ impl Listing {
         self.passed_over.iter().any(|file| file.why == EMPTY)
     }
 
+    /// Whether files that were skipped for this reason may have records.
+    #[must_use]
+    pub fn may_have_records(why: &str) -> bool {
+        [ARCHIVE, CSV].contains(&why)
+    }
+
     fn refuse(&mut self, what: &str, why: String) {
-        self.refused.push(Refusal { what: what.to_owned(), why });
+        self.refused.push(Refusal::new(what, why));
     }
 
     fn pass_over(&mut self, what: &str, why: &str) {
-        self.passed_over.push(Refusal { what: what.to_owned(), why: why.to_owned() });
+        self.passed_over.push(Refusal::new(what, why));
     }
+}
 
-    /// Adds the files below a folder, sorted by name. Symbolic links to folders are not followed.
-    fn below(&mut self, folder: &Path, base: &Path, looking: Looking<'_>) {
-        let entries = fs_err::read_dir(folder).and_then(Iterator::collect::<std::io::Result<Vec<_>>>);
-        let mut entries = match entries {
-            Ok(entries) => entries,
-            Err(error) => return self.refuse(&folder.display().to_string(), error.to_string()),
-        };
-        entries.sort_by_key(fs_err::DirEntry::file_name);
-        let root = Root::Folder(Arc::new(base.to_owned()));
-        for entry in entries {
-            let path = entry.path();
-            let shown = path.display().to_string();
-            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                self.below(&path, base, looking);
-            } else if names::is_beside(&entry.file_name().to_string_lossy()) {
-                // Metadata is read together with its document.
-            } else if !path.is_file() {
-                self.pass_over(&shown, "a socket, a link to a directory, or a broken link");
-            } else {
-                let relative = path.strip_prefix(base).unwrap_or(&path);
-                let parts: Vec<_> = relative.iter().map(|part| part.to_string_lossy()).collect();
-                let name = parts.join("/");
-                if self.add_binary_file(&path, &name, looking) {
-                    continue;
-                }
-                let place = Place::Disk(path.clone());
-                match kind_of(&place, &name, looking) {
-                    Ok(kind) => {
-                        let beside = Some(Place::Disk(extended(&path, METADATA)));
-                        let bytes = entry.metadata().map_or(0, |found| found.len());
-                        let neighbors = Neighbors::new(root.clone(), &name);
-                        self.add(
-                            Found { path: shown, place, beside, name, kind, media_type: None, neighbors, bytes },
-                            looking.naming,
-                        );
-                    }
-                    Err(why) => self.pass_over(&shown, &why),
-                }
-            }
-        }
-    }
+fn entry_path(archive: &str, entry: &Entry) -> String {
+    format!("{archive}/{}", entry.path.trim_start_matches('/'))
 }
 
 /// What the names of several documents in one file begin with: the file's name without its ending, and a slash.
@@ -620,13 +365,4 @@ fn stem(name: &str) -> String {
         _ if name[file..].is_empty() => name.to_owned(),
         _ => format!("{name}/"),
     }
-}
-
-fn unpacking(name: &str, command: &str) -> String {
-    format!("unsupported compression format {name}; {}", unpack(command))
-}
-
-/// `command` unpacks a file to standard output.
-fn unpack(command: &str) -> String {
-    format!("decompress it: {command} | phoenixmldb-cluster import CONTAINER -")
 }

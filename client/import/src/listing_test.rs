@@ -1,10 +1,11 @@
 //! What files, folders and archives become, and that what is exported is found again.
 
-use crate::documents::{Source, documents};
-use crate::folder::Folder;
-use crate::listing::{Listing, Looking, Refusal};
+use crate::documents::Reading;
+use crate::folder::{Folder, earlier_document};
+use crate::kinds::Looking;
+use crate::listing::Listing;
 use crate::naming::Naming;
-use crate::place::Counter;
+use crate::source::{Failure, Refusal, Source};
 use crate::split::path::SplitPath;
 use phoenixmldb_types::DocumentName;
 use proptest::prelude::*;
@@ -21,27 +22,33 @@ fn write(home: &Path, files: &[(&str, &[u8])]) {
 }
 
 fn listed(paths: &[PathBuf], naming: &Naming, split: Option<&SplitPath>) -> Listing {
-    Listing::of(
-        paths,
-        Looking { naming, is_csv: false, takes_all: false, splits: split.is_some(), counter: &Counter::default() },
-    )
-    .unwrap()
+    Listing::of(paths, Looking { naming, is_csv: false, takes_all: false, splits: split.is_some() }).unwrap()
 }
 
 fn list(path: &Path) -> Listing {
     listed(&[path.to_owned()], &Naming::default(), None)
 }
 
-fn stored(listing: &Listing, mut naming: Naming, split: Option<&SplitPath>) -> Vec<Result<Source, Refusal>> {
+fn read(listing: &Listing, mut naming: Naming, reading: &Reading) -> Vec<Result<Source, Refusal>> {
     let mut all = Vec::new();
     for found in &listing.found {
-        let ended = documents(found, split, &mut naming, &Counter::default(), &mut |source| {
-            all.push(source);
+        let ended = reading.documents(found, &mut naming, &mut |source| {
+            all.push(source.map_err(|failure| match failure {
+                Failure::Rejected(refusal) => refusal,
+                Failure::Stopped(stop) => Refusal::new(
+                    stop.what,
+                    format!("stopped at line {}, {:?} bytes: {}", stop.line, stop.unread_bytes, stop.why),
+                ),
+            }));
             ControlFlow::Continue(())
         });
         assert!(ended.is_continue());
     }
     all
+}
+
+fn stored(listing: &Listing, naming: Naming, split: Option<&SplitPath>) -> Vec<Result<Source, Refusal>> {
+    read(listing, naming, &Reading { split: split.cloned(), ..Reading::default() })
 }
 
 fn texts(listing: &Listing) -> Vec<(String, String)> {
@@ -80,7 +87,10 @@ fn folders_become_prefixes_and_json_lines_become_documents() {
 fn every_file_is_a_document_or_has_a_reason() {
     let home = tempfile::tempdir().unwrap();
     let utf16: Vec<u8> = "\u{FEFF}<a/>".encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let files: [(&str, &[u8]); 15] = [
+    let files: [(&str, &[u8]); 18] = [
+        ("cut.article", b"<article><p>"),
+        ("rows.csv", b"a,b"),
+        ("log.ndjson.xz", XZ),
         ("topic.dtd", b"<?xml version='1.0' encoding='UTF-8'?><!ELEMENT topic ANY>"),
         ("drawing.svg", b"<svg/>"),
         ("o1", b" \n{\"a\":1}"),
@@ -93,7 +103,7 @@ fn every_file_is_a_document_or_has_a_reason() {
         ("broken.dita", b"<a>"),
         ("broken", b"<?xml version='1.0'?><a>"),
         ("blank.ndjson", b"\n\n"),
-        ("old.zip", b"PK\x05\x06"),
+        ("old.zip", b"PK\x05\x06\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0"),
         ("._a.xml", b"\0\x05\x16\x07\0\x02"),
         ("what?.xml", b"<a/>"),
     ];
@@ -102,20 +112,25 @@ fn every_file_is_a_document_or_has_a_reason() {
     let expected = [
         "._a.xml: macOS metadata file",
         "blank.ndjson: empty",
-        "empty.xml: empty",
         "notes.txt: neither XML nor JSON",
-        "old.zip: an archive or compressed file, which is imported only when named explicitly",
+        "old.zip: an archive, which is imported only when named explicitly",
         "page.html: not well-formed: ",
+        "rows.csv: CSV, which is imported only with --csv",
         "setup.ini: not well-formed: ",
-        "topic.dtd: not well-formed: ",
+        "topic.dtd: a DTD",
     ];
     let passed = reasons(home.path(), &listing.passed_over);
     assert!(passed.iter().zip(expected).all(|(file, expected)| file.starts_with(expected)), "{passed:#?}");
     assert_eq!(passed.len(), expected.len());
     // Whatever says to be XML is stored, so that the cluster reports its fault.
-    assert_eq!(names(&listing), ["broken", "broken.dita", "broken.xml", "drawing.svg", "o1", "old.mei"]);
+    assert_eq!(
+        names(&listing),
+        ["broken", "broken.dita", "broken.xml", "drawing.svg", "log/1.json", "log/2.json", "o1", "old.mei"]
+    );
     let refused = reasons(home.path(), &listing.refused);
-    assert!(refused.len() == 1 && refused[0].contains("add --rename to import it as \"what_.xml\""), "{refused:?}");
+    assert!(refused.len() == 3 && refused[0].starts_with("cut.article: not well-formed"), "{refused:?}");
+    assert_eq!(refused[1], "empty.xml: the file is empty");
+    assert!(refused[2].contains("add --rename to import it as \"what_.xml\""), "{refused:?}");
 
     let renaming = Naming::new("", true, None);
     let listing = listed(&[home.path().join("what?.xml")], &renaming, None);
@@ -162,7 +177,7 @@ fn two_files_never_become_one_document() {
     let naming = Naming::new("", true, None);
     let clashes = |paths: &[&str]| -> Vec<String> {
         let paths: Vec<PathBuf> = paths.iter().map(|path| home.path().join(path)).collect();
-        listed(&paths, &naming, None).clashes(None).into_iter().map(|(.., name)| name).collect()
+        listed(&paths, &naming, None).clashes(&Reading::default()).into_iter().map(|(.., name)| name).collect()
     };
     assert_eq!(clashes(&["2025"]), ["a_.xml"]);
     assert_eq!(clashes(&["2025/1.xml", "2026"]), ["1.xml"]);
@@ -209,7 +224,7 @@ fn a_split_path_applies_to_each_json_line() {
     for file in ["a.ndjson", "a.json", "a.gz"] {
         let all = split(file, "/map/s");
         assert_eq!((all.first().unwrap().as_str(), all.last().unwrap().as_str()), ("{\"n\":1}", "{\"n\":3}"), "{file}");
-        assert!(all[1].starts_with("in the value on line 2: "), "{file}: {all:?}");
+        assert!(all[1].starts_with("the rest of the value"), "{file}: {all:?}");
     }
     assert_eq!(split("array.ndjson", "/array/_"), ["{}", "{}"]);
     assert_eq!(split("array.ndjson", "/map/s"), ["no element matches /map/s"]);
@@ -303,6 +318,109 @@ fn a_zstd_file_may_begin_with_a_skippable_frame() {
     assert_eq!(names(&list(&file)), ["log/1.json", "log/2.json"]);
 }
 
+#[test]
+fn a_dump_is_split_with_the_dtd_beside_it() {
+    let home = tempfile::tempdir().unwrap();
+    let dump = b"<?xml version='1.0' encoding='ISO-8859-1'?>\n<!DOCTYPE all SYSTEM 'dtd\\all.dtd'>\n<all>\n<r>J&ouml;rg \xE9</r>\n<r/>\n<r>\n&x;</r>\n<r>";
+    let dtd =
+        "<!ENTITY % sets SYSTEM 'sets.ent'>%sets;<!ATTLIST all xmlns CDATA #FIXED 'urn:a'><!ATTLIST r by CDATA 'Zoé'>";
+    write(
+        home.path(),
+        &[("all.xml", dump), ("in/dtd/all.dtd", dtd.as_bytes()), ("in/dtd/sets.ent", b"<!ENTITY ouml '&#246;'>")],
+    );
+    gzip(&home.path().join("all.xml"), &home.path().join("in/all.xml.gz"));
+    let split: SplitPath = "/Q{urn:a}all/r".parse().unwrap();
+    for path in ["in", "in/all.xml.gz"] {
+        let listing = listed(&[home.path().join(path)], &Naming::default(), Some(&split));
+        let text = |source: Source| String::from_utf8(source.content.into()).unwrap();
+        let all = stored(&listing, Naming::default(), Some(&split)).into_iter();
+        let all: Vec<String> = all.map(|source| source.map_or_else(|refusal| refusal.why, text)).collect();
+        assert_eq!(all[..2], [r#"<r xmlns="urn:a" by="Zoé">Jörg é</r>"#, r#"<r xmlns="urn:a" by="Zoé"/>"#]);
+        assert!(all[2].contains("&x; is not declared") && all[2].ends_with("(line 7, column 4)"), "{all:#?}");
+        assert!(all.len() == 4 && all[3].starts_with("stopped at line 8, Some(3) bytes"), "{all:#?}");
+    }
+}
+
+#[test]
+fn values_on_one_line_are_numbered_and_their_wrappers_converted() {
+    let home = tempfile::tempdir().unwrap();
+    let price = r#"{"p":{"$numberDecimal":"9.50"}}"#;
+    write(
+        home.path(),
+        &[("a.json", format!("{price}[1][2]\n\n\n\n[3]").as_bytes()), ("one.json", format!("{price}\n").as_bytes())],
+    );
+    let listing = list(home.path());
+    assert_eq!(names(&listing), ["a/1.json", "a/2.json", "a/3.json", "a/5.json", "one.json"]);
+    assert_eq!([&texts(&listing)[0].1, texts(&listing)[4].1.trim()], [r#"{"p":9.50}"#; 2]);
+    let kept = read(&listing, Naming::default(), &Reading { keeps_extended_json: true, ..Reading::default() });
+    assert_eq!(kept[0].as_ref().unwrap().content, price);
+}
+
+fn zip(file: &Path, entries: &[(&str, &str)]) {
+    let mut archive = zip::ZipWriter::new(fs_err::File::create(file).unwrap());
+    for (name, text) in entries {
+        archive.start_file(*name, zip::write::SimpleFileOptions::default()).unwrap();
+        archive.write_all(text.as_bytes()).unwrap();
+    }
+    archive.finish().unwrap();
+}
+
+#[test]
+fn the_archives_of_marklogic_have_documents_with_metadata() {
+    let mlcp = |format: &str, rest: &str| {
+        let element = "com.marklogic.contentpump.DocumentMetadata";
+        format!("<{element}><format><name>{format}</name></format>{rest}</{element}>")
+    };
+    let of_article = mlcp(
+        "xml",
+        "<collectionsList><string>news</string></collectionsList><quality>0</quality><permissionsList>\
+         <P><capability><name>read</name></capability><role>staff</role></P>\
+         <P><capability reference='../../P/capability'/><role>guest</role></P></permissionsList>\
+         <meta><entry><string>batch</string><string>7</string></entry></meta>\
+         <properties>&lt;p>&lt;state>done&lt;/state>&lt;/p></properties>",
+    );
+    let flux = "<m xmlns='http://marklogic.com/rest-api'><collections><collection>a b</collection></collections>\
+        <properties><tag xmlns=''>1</tag><tag xmlns=''>2</tag></properties><quality>5</quality>\
+        <metadata-values><metadata-value key='dbxml:name'>x</metadata-value></metadata-values></m>";
+    let home = tempfile::tempdir().unwrap();
+    let (text, naked) = (mlcp("text()", ""), mlcp("xml", ""));
+    let entries = [
+        ("/a/1.xml.metadata", of_article.as_str()),
+        ("/a/1.xml", "<a/>"),
+        ("/a%20b.txt.metadata", &text),
+        ("/a%20b.txt", "<b/>"),
+        ("/a/.naked", &naked),
+        ("/a/2.xml.naked", &naked),
+        ("/lost.xml.metadata", &naked),
+    ];
+    zip(&home.path().join("1.zip"), &entries);
+    zip(&home.path().join("2.zip"), &[("http://x/d.JSON.metadata", flux), ("http://x/d", "{}"), ("/logo.png", "PNG")]);
+    let (listing, reading) = (list(home.path()), Reading::default());
+    let shown = |source: Source| format!("{} {:?} {:?}", source.name, source.media_type, source.metadata.unwrap());
+    let all: Vec<String> =
+        read(&listing, Naming::default(), &reading).into_iter().map(|source| shown(source.unwrap())).collect();
+    let expected = [
+        r#"a/1.xml None {"batch": "7", "collection:news": "true", "marklogic:permissions": "guest:read,staff:read", "property:state": "done"}"#,
+        r#"a%20b.txt Some("text/plain") {}"#,
+        r#"http:/x/d None {"collection:a b": "true", "marklogic:properties": "<properties xmlns=\"http://marklogic.com/rest-api\"><tag xmlns=\"\">1</tag><tag xmlns=\"\">2</tag></properties>", "marklogic:quality": "5", "marklogic:uri": "http://x/d"}"#,
+        r#"logo.png Some("image/png") {}"#,
+    ];
+    assert_eq!(all, expected);
+    assert_eq!(listing.naked_properties, ["/a/2.xml"]);
+    assert_eq!(
+        reasons(home.path(), &listing.refused),
+        ["1.zip/lost.xml.metadata: the archive has this metadata, but not its document"]
+    );
+    zip(&home.path().join("3.zip"), &[("a/1.xml.metadata", flux), ("a/1.xml", "<other/>")]);
+    let mut listing = list(home.path());
+    assert_eq!((listing.clashes(&reading), listing.found.len()), (vec![], 4));
+    assert!(listing.refused[1].why.starts_with("its URI a/1.xml has the same name as /a/1.xml"));
+    let unapplied = reading.findings.take().1;
+    let unapplied: Vec<_> =
+        unapplied.iter().map(|found| (found.what.split([' ', ',']).next().unwrap(), found.example.as_str())).collect();
+    assert_eq!(unapplied, [("metadata", "http://x/d"), ("permissions", "/a/1.xml"), ("quality", "http://x/d")]);
+}
+
 /// Names that are likely to clash: few letters, in both cases, with points, and with long parts.
 fn any_name() -> impl Strategy<Value = String> {
     let part = prop_oneof![
@@ -316,7 +434,7 @@ fn any_name() -> impl Strategy<Value = String> {
 }
 
 fn any_documents() -> impl Strategy<Value = BTreeMap<String, (String, BTreeMap<String, String>)>> {
-    let text = prop_oneof!["<a>[a-z]{0,3}</a>", r#"\{"a":[0-9]\}"#];
+    let text = prop_oneof!["<a>[a-z]{0,3}</a>", r#"\{"a":[0-9]\}"#, r#"\{"a":\{"\$oid":"1"\}\}"#];
     let metadata = prop::collection::btree_map("[a-c]{1,2}", any::<String>(), 0..3);
     let all = prop::collection::btree_map(any_name(), (text, metadata), 0..12);
     all.prop_map(|all| {
@@ -328,22 +446,19 @@ fn any_documents() -> impl Strategy<Value = BTreeMap<String, (String, BTreeMap<S
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
     #[test]
-    fn what_is_exported_is_found_again(first in any_documents(), second in any_documents()) {
+    fn what_is_exported_is_found_again(expected in any_documents()) {
         let home = tempfile::tempdir().unwrap();
         let root = home.path().join("out");
-        // The second export replaces documents of the same name. The others stay.
-        for documents in [&first, &second] {
-            let mut folder = Folder::open(&root).unwrap();
-            for (name, (text, metadata)) in documents {
-                folder.write(&DocumentName::parse(name).unwrap(), text.as_bytes(), metadata, None).unwrap();
-            }
+        let mut folder = Folder::open(&root).unwrap();
+        for (name, (text, metadata)) in &expected {
+            folder.write(&DocumentName::parse(name).unwrap(), text.as_bytes(), metadata, None).unwrap();
+            prop_assert!(earlier_document(&root, name).is_some());
         }
-        let mut expected = first;
-        expected.extend(second);
+        prop_assert_eq!(earlier_document(&root, "other"), None);
         tar(&root, &home.path().join("out.tar"));
         for exported in [root, home.path().join("out.tar")] {
             let mut listing = list(&exported);
-            prop_assert_eq!(listing.clashes(None), []);
+            prop_assert_eq!(listing.clashes(&Reading::default()), []);
             prop_assert_eq!((&listing.passed_over, &listing.refused), (&vec![], &vec![]));
             let found = stored(&listing, Naming::default(), None).into_iter().map(|source| source.unwrap());
             let found: BTreeMap<_, _> = found

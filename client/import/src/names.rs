@@ -17,6 +17,7 @@ use phoenixmldb_types::{DocumentName, escapes};
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::path::Path;
 
 /// Ends the name of a file that must not have its document's own name.
 pub(crate) const MARKED: &str = "%";
@@ -43,6 +44,11 @@ const PART_BYTES_MAX: usize = 240;
 #[must_use]
 pub(crate) fn is_beside(file: &str) -> bool {
     file == CONTAINER || file.starts_with(PARTIAL) || file.ends_with(METADATA) || file.ends_with(MEDIA_TYPE)
+}
+
+/// The path of a file below a folder, with slashes on every system.
+pub(crate) fn relative_name(file: &Path, folder: &Path) -> String {
+    Vec::from_iter(file.strip_prefix(folder).unwrap_or(file).iter().map(|part| part.to_string_lossy())).join("/")
 }
 
 /// Replaces characters by their bytes in hexadecimal: `%61`.

@@ -1,6 +1,7 @@
 //! Which name a document gets, and which texts can be none.
 
 use crate::limits::NAMES_KNOWN_MAX;
+use crate::position::Origin;
 use crate::template::Template;
 use phoenixmldb_types::DocumentName;
 use std::collections::HashSet;
@@ -20,7 +21,7 @@ pub(crate) struct Naming {
     hasher: RandomState,
 }
 
-/// The name that `--rename` gives. Earlier releases had to replace `:` and `%`, and a repeated import must replace the
+/// The name that `--rename` gives. Earlier releases had to replace `:` and `%`, and a repeated import must find the
 /// same documents.
 fn renamed(text: &str) -> DocumentName {
     DocumentName::nearest(&text.replace([':', '%'], "_"))
@@ -43,9 +44,9 @@ impl Naming {
     }
 
     /// The name of a document by its content. `None`: it has the name of its file.
-    pub(crate) fn by_content(&mut self, content: &[u8]) -> Result<Option<String>, String> {
+    pub(crate) fn by_content(&mut self, content: &[u8], origin: Option<Origin>) -> Result<Option<String>, String> {
         let Some(template) = &self.template else { return Ok(None) };
-        let name = self.accept(&(self.prefix.clone() + &template.name(content)?))?;
+        let name = self.accept(&(self.prefix.clone() + &template.name(content, origin)?))?;
         if self.known.len() == NAMES_KNOWN_MAX {
             return Err(format!("--name reached its limit of {NAMES_KNOWN_MAX} documents; import the rest separately"));
         }
@@ -75,9 +76,9 @@ mod tests {
     fn no_two_documents_get_one_name() {
         let template = Some(Template::parse("{/a}", Moment::DEFAULT).unwrap());
         let mut naming = Naming { prefix: "p/".into(), template, ..Naming::default() };
-        assert_eq!(naming.by_content(b"<a>1</a>"), Ok(Some("p/1".to_owned())));
-        assert_eq!(naming.by_content(b"<a>2</a>"), Ok(Some("p/2".to_owned())));
-        assert!(naming.by_content(b"<a> 1 </a>").unwrap_err().contains("\"p/1\""));
-        assert_eq!(Naming::default().by_content(b"<a>1</a>"), Ok(None));
+        assert_eq!(naming.by_content(b"<a>1</a>", None), Ok(Some("p/1".to_owned())));
+        assert_eq!(naming.by_content(b"<a>2</a>", None), Ok(Some("p/2".to_owned())));
+        assert!(naming.by_content(b"<a> 1 </a>", None).unwrap_err().contains("\"p/1\""));
+        assert_eq!(Naming::default().by_content(b"<a>1</a>", None), Ok(None));
     }
 }

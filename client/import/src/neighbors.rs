@@ -1,25 +1,23 @@
 //! The files that a document refers to: its DTD, its entities and its inclusions. The cluster never opens files, so the
 //! document is made self-contained here. Only regular files below the imported folder, or in the archive, are read.
 
-use crate::dtd_defaults::DtdDefaults;
-use crate::limits::{REFERENCE_BYTES, REFERENCED_BYTES_MAX};
-use crate::place::{Counter, Place};
+use crate::dtds::Dtds;
+use crate::limits::{CACHED_DTDS_MAX, REFERENCE_BYTES, REFERENCED_BYTES_MAX};
+use crate::place::Place;
 use crate::published_catalogs;
-use crate::root::{Known, Root, uri_of};
+use crate::root::{Known, ParsedDtd, Root, uri_of};
 use phoenixmldb_types::escapes::unescaped;
 use phoenixmldb_xdm::catalog::Identifier;
 use phoenixmldb_xdm::error::fail;
 use phoenixmldb_xdm::events::Discard;
 use phoenixmldb_xdm::input::decode_text;
 use phoenixmldb_xdm::json::is_json;
-use phoenixmldb_xdm::parse::{DtdFiles, parse_with_files};
+use phoenixmldb_xdm::parse::{DocumentType, DtdFiles, parse_with_files};
 use phoenixmldb_xdm::reference::{is_absolute, join};
 use phoenixmldb_xdm::self_contained::self_contained;
-use phoenixmldb_xdm::serialize::xml::to_xml;
+use phoenixmldb_xdm::serialize::xml::XmlWriter;
 use phoenixmldb_xdm::xinclude::{self, INVALID, Resources, UNAVAILABLE};
-use phoenixmldb_xdm::{
-    EventSink, Node, ParseError, ParseOptions, QName, QueryBudget, SinkError, TreeBuilder, parse_into, parse_xml,
-};
+use phoenixmldb_xdm::{Node, ParseError, ParseOptions, QueryBudget, TreeBuilder, parse_into, parse_xml};
 use std::cell::{Cell, RefCell};
 use std::io::{BufRead, ErrorKind, Read};
 use std::path::Path;
@@ -36,8 +34,8 @@ pub struct Neighbors {
     uri: String,
     /// Whether XInclude was requested.
     pub expands_inclusions: bool,
-    /// Whether external DTDs are applied; also collects the warning if they are not.
-    pub dtd_defaults: Arc<DtdDefaults>,
+    /// Shared by all files of a command.
+    pub dtds: Arc<Dtds>,
 }
 
 impl std::fmt::Debug for Neighbors {
@@ -46,29 +44,13 @@ impl std::fmt::Debug for Neighbors {
     }
 }
 
-fn check(content: &[u8]) -> Result<(), ParseError> {
-    parse_into(content, &ParseOptions::default(), &mut Discard)
-}
-
-/// Ends a parse at the root element.
-struct PrologOnly;
-
-impl EventSink for PrologOnly {
-    fn start_element(&mut self, _: &QName) -> Result<(), SinkError> {
-        Err(SinkError::Other("the prolog has ended".to_owned()))
-    }
-
-    fn attribute(&mut self, _: &QName, _: &str, _: bool) -> Result<(), SinkError> {
-        Ok(())
-    }
-
-    fn end_element(&mut self) -> Result<(), SinkError> {
-        Ok(())
-    }
-
-    fn text(&mut self, _: &str) -> Result<(), SinkError> {
-        Ok(())
-    }
+/// The document type of a file that is split.
+pub(crate) struct LoadedType {
+    pub(crate) declared: Arc<DocumentType>,
+    /// The URI to which those of its entities are relative.
+    uri: String,
+    /// Whether it has declarations or entities in other files, which the cluster cannot read.
+    pub(crate) needs_files: bool,
 }
 
 fn parse_alone(content: &[u8]) -> Result<Node, String> {
@@ -99,7 +81,7 @@ impl Unread {
 /// The reads for one document.
 struct Reader<'a> {
     root: &'a Root,
-    dtd_defaults: &'a DtdDefaults,
+    dtds: &'a Dtds,
     bytes: Cell<usize>,
     has_read: Cell<bool>,
     /// The first rejected file and the reason, kept because the parser continues without a DTD that it cannot load.
@@ -109,10 +91,10 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn new(root: &'a Root, dtd_defaults: &'a DtdDefaults) -> Self {
+    fn new(root: &'a Root, dtds: &'a Dtds) -> Self {
         Self {
             root,
-            dtd_defaults,
+            dtds,
             bytes: Cell::new(0),
             has_read: Cell::new(false),
             refusal: RefCell::new(None),
@@ -123,7 +105,7 @@ impl<'a> Reader<'a> {
     fn place(&self, uri: &str) -> Result<Place, Unread> {
         const MISSING: Unread = Unread::Absent("there is no such file among the imported ones");
         let refused = |reason: &str| Err(Unread::Refused(reason.to_owned()));
-        let (root, uri) = match self.dtd_defaults.catalog.as_ref().zip(uri.strip_prefix(NAMED_CATALOG)) {
+        let (root, uri) = match self.dtds.catalog.as_ref().zip(uri.strip_prefix(NAMED_CATALOG)) {
             Some((catalog, rest)) => (&catalog.root, rest),
             None => (self.root, uri),
         };
@@ -132,7 +114,10 @@ impl<'a> Reader<'a> {
         }
         let path = unescaped(uri, '%').unwrap_or_else(|| uri.to_owned());
         // On Windows, these characters begin another path.
-        if path.split('/').any(|part| matches!(part, "" | "..")) || path.contains(['\\', ':']) {
+        if path.contains(['\\', ':']) {
+            return refused("its path has a backslash or a colon; separate directories with slashes");
+        }
+        if path.split('/').any(|part| matches!(part, "" | "..")) {
             return refused("it is outside the imported directory; import a directory that contains both files");
         }
         // Such files hold credentials, and a single file may be imported from a home directory.
@@ -170,7 +155,7 @@ impl<'a> Reader<'a> {
         let mut content = Vec::new();
         if left > 0 {
             let read = |file: &mut dyn BufRead| file.take(left as u64).read_to_end(&mut content);
-            let read = self.place(uri)?.read(&Counter::default(), read).flatten();
+            let read = self.place(uri)?.peek(read).flatten();
             read.map_err(|error| Unread::Refused(error.to_string()))?;
         }
         self.bytes.set(self.bytes.get() + content.len());
@@ -196,24 +181,33 @@ impl<'a> Reader<'a> {
             if let Unread::Refused(reason) = &unread {
                 self.refusal.borrow_mut().get_or_insert_with(|| format!("{uri:?} was not read: {reason}"));
             }
-            self.dtd_defaults.record_unread(uri, unread.reason());
+            self.dtds.record_unread(uri, unread.reason(), matches!(unread, Unread::Absent(_)));
             unread.reason().to_owned()
         })
     }
 
-    /// Where the catalogs around the document at `uri` place a file that is not at its system identifier.
+    /// Where a file is that the document at `uri` refers to, if not at its system identifier. Editors on Windows write
+    /// that with backslashes.
     fn locate(&self, wanted: Identifier<'_>, uri: &str) -> Option<String> {
-        if matches!(self.root, Root::Nothing) && self.dtd_defaults.catalog.is_none()
+        if !wanted.uri.contains('\\') {
+            return self.in_catalogs(wanted, uri);
+        }
+        let with_slashes = wanted.uri.replace('\\', "/");
+        self.in_catalogs(Identifier { uri: &with_slashes, ..wanted }, uri).or(Some(with_slashes))
+    }
+
+    fn in_catalogs(&self, wanted: Identifier<'_>, uri: &str) -> Option<String> {
+        if matches!(self.root, Root::Nothing) && self.dtds.catalog.is_none()
             || self.refusal.borrow().is_some()
             || self.place(&join(uri, wanted.uri)).is_ok()
         {
             return None;
         }
         // A separate reader, because a document that has needed only catalogs is stored unchanged.
-        let reader = Self::new(self.root, self.dtd_defaults);
-        let found = self.dtd_defaults.catalogs.with(self.root, |Known { catalogs, published }| {
+        let reader = Self::new(self.root, self.dtds);
+        let found = self.dtds.cache.with(self.root, |Known { catalogs, published, .. }| {
             let read = &mut |file: &str| reader.read(file).ok();
-            let named = Vec::from_iter(self.dtd_defaults.catalog.iter().map(|it| format!("{NAMED_CATALOG}{}", it.uri)));
+            let named = Vec::from_iter(self.dtds.catalog.iter().map(|it| format!("{NAMED_CATALOG}{}", it.uri)));
             let mut found = catalogs.resolve_in(wanted, &named, read);
             if found == Ok(None) {
                 found = catalogs.resolve(wanted, &[uri], read);
@@ -234,72 +228,106 @@ impl<'a> Reader<'a> {
             }
             Ok(None) => {}
             Err(error) => {
-                self.dtd_defaults.record_unread(wanted.uri, &error.to_string());
+                self.dtds.record_unread(wanted.uri, &error.to_string(), false);
                 self.refusal.replace(Some(error.to_string()));
             }
         }
         None
     }
 
-    fn needs_dtd(&self, content: &[u8]) -> bool {
-        may_contain(content, "<!DOCTYPE")
-            && (self.dtd_defaults.are_applied || check(content).is_err_and(|error| error.needs_other_files))
+    fn with_files<T>(&self, uri: &str, parse: impl FnOnce(DtdFiles<'_>) -> T) -> T {
+        parse(DtdFiles { load: &|system| self.entity(&join(uri, system)), locate: &|wanted| self.locate(wanted, uri) })
     }
 
-    fn has_available_dtd(&self, content: &[u8], uri: &str) -> bool {
-        let is_available = Cell::new(false);
+    /// Reads the prolog of the document at `uri` with the files of its DTD, unless an earlier document had the same.
+    fn document_type(&self, content: &[u8], uri: &str) -> Result<Option<LoadedType>, ParseError> {
+        // A first reading opens no file, and finds out which ones the document itself refers to.
+        let available = RefCell::new(Vec::new());
         let load = |system: &str| {
-            is_available.set(is_available.get() || self.place(&join(uri, system)).is_ok());
+            let file = join(uri, system);
+            match self.place(&file) {
+                Ok(_) => available.borrow_mut().push(file),
+                Err(unread) => self.dtds.record_unread(&file, unread.reason(), matches!(unread, Unread::Absent(_))),
+            }
             Err(String::new())
         };
-        let locate = |wanted: Identifier<'_>| self.locate(wanted, uri);
-        drop(parse_with_files(
-            content,
-            &ParseOptions::default(),
-            &mut PrologOnly,
-            DtdFiles { load: &load, locate: &locate },
-        ));
-        is_available.get()
+        let alone = DocumentType::read(content, DtdFiles { load: &load, locate: &|wanted| self.locate(wanted, uri) });
+        let mut key = available.into_inner();
+        let loaded = |declared: Arc<DocumentType>, uri: &str, needs_files: bool| {
+            Some(LoadedType { declared, uri: uri.to_owned(), needs_files })
+        };
+        if key.is_empty() {
+            return Ok(alone?.and_then(|alone| {
+                let needs_files = alone.has_external_entities() && !matches!(self.root, Root::Nothing);
+                loaded(Arc::new(alone), uri, needs_files)
+            }));
+        }
+        let declaration = alone.as_ref().ok().and_then(Option::as_ref).map(DocumentType::declaration);
+        if let Some(declaration) = declaration {
+            // An internal subset may name files relative to the document.
+            key.extend([
+                declaration.to_owned(),
+                if declaration.contains('[') { join(uri, "_") } else { String::new() },
+            ]);
+            let find = |known: &mut Known| {
+                let found = known.dtds.iter().find(|parsed| parsed.key == key);
+                (found.and_then(|parsed| loaded(parsed.declared.clone(), &parsed.uri, true)), 0)
+            };
+            if let Some(found) = self.dtds.cache.with(self.root, find) {
+                self.has_read.set(true);
+                return Ok(Some(found));
+            }
+        }
+        let Some(declared) = self.with_files(uri, |files| DocumentType::read(content, files))?.map(Arc::new) else {
+            return Ok(None);
+        };
+        if declaration.is_some() && self.refusal.borrow().is_none() {
+            self.dtds.cache.with(self.root, |known| {
+                known.dtds.drain(..(known.dtds.len() + 1).saturating_sub(CACHED_DTDS_MAX));
+                known.dtds.push_back(ParsedDtd { key, uri: uri.to_owned(), declared: declared.clone() });
+                ((), 0)
+            });
+        }
+        Ok(loaded(declared, uri, true))
     }
 
-    /// Finds out whether a document loses anything by being stored without its DTD.
-    fn compare_with_dtd(&self, content: &[u8], uri: &str) {
-        if self.dtd_defaults.warning().is_some()
-            || !may_contain(content, "<!DOCTYPE")
-            || !self.has_available_dtd(content, uri)
-        {
-            return;
+    /// Parses a document with the files that it needs. `None`: it needs none.
+    fn parse_with_files(&self, content: &[u8], uri: &str) -> Option<Result<Node, String>> {
+        if !may_contain(content, "<!DOCTYPE") {
+            return None;
         }
-        // A separate reader, so that the comparison cannot change what is stored.
-        let reader = Self::new(self.root, self.dtd_defaults);
-        let both = reader.parse_with_files(content, uri).ok().zip(parse_alone(content).ok());
-        let differs = both.is_some_and(|(with, without)| to_xml(&with) != to_xml(&without));
-        self.dtd_defaults.record_comparison(uri, differs, reader.bytes.get());
+        let options = ParseOptions::default();
+        let mut builder = TreeBuilder::new(None);
+        let parsed = match self.document_type(content, uri) {
+            Ok(Some(LoadedType { declared, uri, needs_files: true })) => {
+                self.with_files(&uri, |files| declared.parse(content, &mut builder, files))
+            }
+            // This fails too, but finds out why the files are not available.
+            Ok(_) if parse_into(content, &options, &mut Discard).is_err_and(|error| error.needs_other_files) => {
+                self.with_files(uri, |files| parse_with_files(content, &options, &mut builder, files))
+            }
+            Ok(_) => return None,
+            Err(error) => Err(error),
+        };
+        Some(parsed.map(|()| Node::root_of(&builder.finish())).map_err(|error| self.explained(error, uri).to_string()))
+    }
+
+    /// Names the file whose absence has caused an error.
+    fn explained(&self, error: ParseError, uri: &str) -> ParseError {
+        if !error.needs_other_files {
+            return error;
+        }
+        if let Some(message) = self.refusal.borrow().clone() {
+            return ParseError { message, needs_other_files: false, ..error };
+        }
+        if let Some(address) = self.unmapped.borrow().as_ref() {
+            self.dtds.record_unmapped(uri, address);
+        }
+        error
     }
 
     fn parse(&self, content: &[u8], uri: &str) -> Result<Node, String> {
-        if self.needs_dtd(content) {
-            return self.parse_with_files(content, uri);
-        }
-        self.compare_with_dtd(content, uri);
-        parse_alone(content)
-    }
-
-    fn parse_with_files(&self, content: &[u8], uri: &str) -> Result<Node, String> {
-        let mut builder = TreeBuilder::new(None);
-        let files =
-            DtdFiles { load: &|system| self.entity(&join(uri, system)), locate: &|wanted| self.locate(wanted, uri) };
-        let parsed = parse_with_files(content, &ParseOptions::default(), &mut builder, files);
-        match (parsed, self.refusal.borrow().clone()) {
-            (Ok(()), _) => Ok(Node::root_of(&builder.finish())),
-            (Err(error), Some(refusal)) if error.needs_other_files => Err(refusal),
-            (Err(error), _) => {
-                if let Some(address) = self.unmapped.borrow().as_ref().filter(|_| error.needs_other_files) {
-                    self.dtd_defaults.record_unmapped(uri, address);
-                }
-                Err(error.to_string())
-            }
-        }
+        self.parse_with_files(content, uri).unwrap_or_else(|| parse_alone(content))
     }
 }
 
@@ -311,11 +339,6 @@ impl Resources for Reader<'_> {
 
     fn text(&self, uri: &str, encoding: Option<&str>) -> phoenixmldb_xdm::error::Result<String> {
         decode_text(&self.included(uri)?, encoding)
-    }
-
-    fn document_with_dtd(&self, uri: &str) -> Option<Node> {
-        let content = self.read(uri).ok().filter(|content| may_contain(content, "<!DOCTYPE"))?;
-        self.parse_with_files(&content, uri).ok()
     }
 }
 
@@ -340,14 +363,12 @@ impl Neighbors {
             return Ok(content);
         }
         let has_inclusions = self.expands_inclusions && may_contain(&content, xinclude::NAMESPACE);
-        let reader = Reader::new(&self.root, &self.dtd_defaults);
-        if !has_inclusions && !reader.needs_dtd(&content) {
-            reader.compare_with_dtd(&content, &self.uri);
-            return Ok(content);
-        }
-        let mut root = match reader.parse(&content, &self.uri) {
-            Err(_) if !reader.has_read.get() && reader.refusal.borrow().is_none() => return Ok(content),
-            parsed => parsed?,
+        let reader = Reader::new(&self.root, &self.dtds);
+        let parsed = reader.parse_with_files(&content, &self.uri);
+        let mut root = match parsed.or_else(|| has_inclusions.then(|| parse_alone(&content))) {
+            None => return Ok(content),
+            Some(Err(_)) if !reader.has_read.get() && reader.refusal.borrow().is_none() => return Ok(content),
+            Some(parsed) => parsed?,
         };
         if !has_inclusions && !reader.has_read.get() {
             return Ok(content);
@@ -357,6 +378,28 @@ impl Neighbors {
             root = Node::root_of(&expanded.map_err(|error| error.message)?);
         }
         Ok(self_contained(&root))
+    }
+
+    /// Whether the document that begins with these bytes has a DTD among these files.
+    #[must_use]
+    pub fn has_dtd(&self, head: &[u8]) -> bool {
+        // The head may end within a character.
+        let head = &head[..memchr::memrchr(b'>', head).map_or(0, |last| last + 1)];
+        self.load_type(head).is_ok_and(|loaded| loaded.is_some_and(|loaded| loaded.needs_files))
+    }
+
+    /// Reads the document type in a prolog, with its files.
+    pub(crate) fn load_type(&self, prolog: &[u8]) -> Result<Option<LoadedType>, ParseError> {
+        let reader = Reader::new(&self.root, &self.dtds);
+        reader.document_type(prolog, &self.uri).map_err(|error| reader.explained(error, &self.uri))
+    }
+
+    /// Expands the entities and adds the attribute defaults of an element that was cut out of its document.
+    pub(crate) fn apply(&self, loaded: &LoadedType, element: &[u8]) -> Result<Vec<u8>, ParseError> {
+        let reader = Reader::new(&self.root, &self.dtds);
+        let mut writer = XmlWriter::default();
+        let parsed = reader.with_files(&loaded.uri, |files| loaded.declared.parse_part(element, &mut writer, files));
+        parsed.map(|()| writer.into_text().into_bytes()).map_err(|error| reader.explained(error, &self.uri))
     }
 }
 
@@ -369,7 +412,7 @@ mod tests {
         completed_with(text, Arc::default())
     }
 
-    fn completed_with(text: &str, dtd_defaults: Arc<DtdDefaults>) -> Result<String, String> {
+    fn completed_with(text: &str, dtds: Arc<Dtds>) -> Result<String, String> {
         let home = tempfile::tempdir().unwrap();
         let folder = home.path().join("in");
         std::fs::create_dir_all(folder.join("docs")).unwrap();
@@ -396,15 +439,24 @@ mod tests {
         std::os::unix::fs::symlink(home.path(), folder.join("link")).unwrap();
         let text = text.replace("HOME", &home.path().display().to_string());
         let neighbors = Neighbors::new(Root::Folder(Arc::new(folder)), "docs/a.xml");
-        let content = Neighbors { expands_inclusions: true, dtd_defaults, ..neighbors }.complete(text.into_bytes())?;
+        let content = Neighbors { expands_inclusions: true, dtds, ..neighbors }.complete(text.into_bytes())?;
         Ok(String::from_utf8(content).unwrap())
     }
 
     #[test]
-    fn a_dtd_is_read_only_for_a_document_that_needs_it() {
+    fn an_available_dtd_always_applies() {
         let doctype = "<!DOCTYPE a SYSTEM '../my%20names.dtd'>";
         assert_eq!(completed(&format!("{doctype}<a>&e;</a>")), Ok(format!("{doctype}<a added=\"yes\">Jörg</a>")));
-        assert_eq!(completed(&format!("{doctype}<a />")), Ok(format!("{doctype}<a />")));
+        assert_eq!(completed(&format!("{doctype}<a />")), Ok(format!("{doctype}<a added=\"yes\"/>")));
+        let including = format!("<b><include xmlns='{}' href='typed.xml'/></b>", xinclude::NAMESPACE);
+        for text in [
+            "<!DOCTYPE a SYSTEM 'fixed.dtd'><a/>",
+            "<!DOCTYPE a SYSTEM '..\\docs\\fixed.dtd'><a/>",
+            "<!DOCTYPE a [<!ENTITY % module SYSTEM 'fixed.dtd'>%module;]><a/>",
+            &including,
+        ] {
+            assert!(completed(text).unwrap().contains("<a xmlns=\"urn:a\""), "{text}");
+        }
     }
 
     #[test]
@@ -418,14 +470,14 @@ mod tests {
         }
         let escaping = completed("<!DOCTYPE a [<!ENTITY e SYSTEM 'http://mapped.invalid/../../outside'>]><a>&e;</a>");
         assert!(escaping.unwrap_err().contains("outside the imported directory"));
-        let defaults = Arc::<DtdDefaults>::default();
+        let defaults = Arc::<Dtds>::default();
         completed_with("<!DOCTYPE a SYSTEM 'http://other.invalid/a.dtd'><a>&e;</a>", defaults.clone()).unwrap();
         assert!(defaults.warning().unwrap().contains("<uri name=\"http://other.invalid/a.dtd\" uri=\"a.dtd\"/>"));
     }
 
     #[test]
     fn a_catalog_is_read_once_for_all_documents_of_its_root() {
-        let defaults = Arc::<DtdDefaults>::default();
+        let defaults = Arc::<Dtds>::default();
         for name in ["first", "second"] {
             let folder = tempfile::tempdir().unwrap();
             let catalog = folder.path().join("catalog.xml");
@@ -434,8 +486,7 @@ mod tests {
             std::fs::write(&catalog, entries).unwrap();
             std::fs::write(folder.path().join(name), format!("<!ENTITY e '{name}'>")).unwrap();
             for file in ["a.xml", "b.xml"] {
-                let neighbors =
-                    Neighbors { dtd_defaults: defaults.clone(), ..Neighbors::of_file(&folder.path().join(file)) };
+                let neighbors = Neighbors { dtds: defaults.clone(), ..Neighbors::of_file(&folder.path().join(file)) };
                 let content = neighbors.complete(b"<!DOCTYPE a SYSTEM 'urn:a'><a>&e;</a>".to_vec()).unwrap();
                 assert!(content.ends_with(format!("{name}</a>").as_bytes()), "{name}/{file}");
                 std::fs::write(&catalog, "").unwrap();
@@ -444,31 +495,36 @@ mod tests {
     }
 
     #[test]
-    fn dtd_defaults_are_applied_on_request_and_otherwise_reported() {
-        let including = format!("<b><include xmlns='{}' href='typed.xml'/></b>", xinclude::NAMESPACE);
-        for (text, default) in [
-            ("<!DOCTYPE a SYSTEM '../my%20names.dtd'><a/>", "added="),
-            ("<!DOCTYPE a SYSTEM 'fixed.dtd'><a/>", "urn:a"),
-            ("<!DOCTYPE a [<!ENTITY % module SYSTEM 'fixed.dtd'>%module;]><a/>", "urn:a"),
-            (including.as_str(), "urn:a"),
-        ] {
-            for are_applied in [false, true] {
-                let defaults = Arc::new(DtdDefaults::new(are_applied));
-                assert_eq!(completed_with(text, defaults.clone()).unwrap().contains(default), are_applied, "{text}");
-                assert_eq!(defaults.warning().is_none(), are_applied, "{text}");
-            }
+    fn a_dtd_is_read_once_for_the_documents_that_share_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = Root::Folder(Arc::new(folder.path().to_owned()));
+        let dtds = Arc::<Dtds>::default();
+        let origin = |file: &str, dtd: &str| {
+            let neighbors = Neighbors { dtds: dtds.clone(), ..Neighbors::new(root.clone(), file) };
+            let text = neighbors.complete(format!("<!DOCTYPE a SYSTEM '{dtd}'><a/>").into_bytes()).unwrap();
+            String::from_utf8(text).unwrap().split('"').nth(1).unwrap().to_owned()
+        };
+        for name in ["x", "y", "."] {
+            std::fs::create_dir_all(folder.path().join(name)).unwrap();
+            std::fs::write(folder.path().join(name).join("a.dtd"), format!("<!ATTLIST a of CDATA '{name}'>")).unwrap();
         }
+        assert_eq!(
+            [origin("x/1.xml", "a.dtd"), origin("y/1.xml", "a.dtd"), origin("x/2.xml", "../a.dtd")],
+            ["x", "y", "."]
+        );
+        std::fs::write(folder.path().join("a.dtd"), "no longer a DTD").unwrap();
+        assert_eq!(origin("y/2.xml", "../a.dtd"), ".");
     }
 
     #[test]
-    fn a_dtd_without_effect_is_reported_only_if_requested_and_missing() {
-        for (dtd, are_applied) in
-            [("fixed.dtd", false), ("none.dtd", false), ("none.dtd", true), ("../../outside", true)]
+    fn a_dtd_that_may_not_be_read_is_reported_and_a_missing_one_on_request() {
+        for (dtd, are_expected, warns) in
+            [("none.dtd", false, false), ("none.dtd", true, true), ("../../outside", false, true)]
         {
             let text = format!("<!DOCTYPE b SYSTEM '{dtd}'><b />");
-            let defaults = Arc::new(DtdDefaults::new(are_applied));
-            assert_eq!(completed_with(&text, defaults.clone()).unwrap(), text);
-            assert_eq!(defaults.warning().is_some(), are_applied, "{dtd}");
+            let dtds = Arc::new(Dtds::new(None, are_expected));
+            assert_eq!(completed_with(&text, dtds.clone()).unwrap(), text);
+            assert_eq!(dtds.warning().is_some(), warns, "{dtd}");
         }
     }
 
@@ -495,7 +551,7 @@ mod tests {
     #[test]
     fn a_pointer_finds_an_id_that_an_external_dtd_declares() {
         let text = format!("<a><include xmlns='{}' href='ids.xml' xpointer='y'/></a>", xinclude::NAMESPACE);
-        assert_eq!(completed(&text).unwrap(), "<a><s id=\"y\"/></a>");
+        assert_eq!(completed(&text).unwrap(), "<a><s id=\"y\" added=\"yes\"/></a>");
     }
 
     #[test]

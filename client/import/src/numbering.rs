@@ -1,10 +1,10 @@
 //! Keeps imports from standard input apart. Their documents are named by position (`1.json`, `2.json`), so a second
-//! import would overwrite the first. If the prefix already has such names, the import moves to a unique prefix below it.
+//! import would collide with the first. If the prefix already has such names, the import moves to a unique prefix below it.
 //!
 //! A listing finds the documents of earlier imports. Imports that start at the same time all see none, so each also
 //! stores its first document with the precondition that it does not exist, and all but one of them move.
 
-use crate::documents::Source;
+use crate::source::Source;
 use futures::future::try_join_all;
 use phoenixmldb_backup::job::{JobError, Observer};
 use phoenixmldb_client::documents::ListOptions;

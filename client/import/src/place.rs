@@ -1,10 +1,12 @@
 //! Where the bytes of a file are: on disk, packed, in an archive, or on standard input.
 
 use crate::archive::Archive;
-use crate::limits::HEAD_BYTES;
+use crate::compression::Compression;
+use crate::limits::{HEAD_BYTES, PEEKED_BYTES_MAX};
+use phoenixmldb_xdm::json::is_json;
 use std::fmt;
-use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result};
-use std::path::PathBuf;
+use std::io::{BufRead, BufReader, Cursor, Error, Read, Result};
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -37,15 +39,20 @@ impl<R: Read> Read for Counted<R> {
     }
 }
 
-/// What a decoder unpacks. Decoders have no words of their own for a file that was not copied as a whole.
-pub(crate) struct Unpacked<R>(pub R);
+/// Keeps a copy of what is read from an input that cannot be read again.
+struct Peeking {
+    from: Box<dyn Read + Send>,
+    copy: Vec<u8>,
+}
 
-impl<R: Read> Read for Unpacked<R> {
+impl Read for Peeking {
     fn read(&mut self, into: &mut [u8]) -> Result<usize> {
-        self.0.read(into).map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof => Error::new(error.kind(), "the compressed data is truncated"),
-            _ => error,
-        })
+        if self.copy.len() > PEEKED_BYTES_MAX {
+            return Err(Error::other(format!("its first {PEEKED_BYTES_MAX} bytes do not show its format")));
+        }
+        let read = self.from.read(into)?;
+        self.copy.extend_from_slice(&into[..read]);
+        Ok(read)
     }
 }
 
@@ -57,6 +64,8 @@ pub(crate) enum Place {
     Archive(Arc<Mutex<Archive>>, usize),
     /// What can be read once, such as standard input.
     Once(Arc<Mutex<Option<Box<dyn Read + Send>>>>),
+    /// What another file holds.
+    Compressed(Box<Place>, Compression),
 }
 
 impl fmt::Debug for Place {
@@ -65,6 +74,7 @@ impl fmt::Debug for Place {
             Self::Disk(path) => write!(f, "{}", path.display()),
             Self::Archive(_, number) => write!(f, "file {number} of an archive"),
             Self::Once(_) => f.write_str("standard input"),
+            Self::Compressed(place, compression) => write!(f, "{place:?}, in {compression:?}"),
         }
     }
 }
@@ -75,30 +85,82 @@ impl Place {
         Self::Once(Arc::new(Mutex::new(Some(Box::new(from)))))
     }
 
-    /// Reads the file from its beginning, and counts its bytes. What can be read once was counted before.
-    pub(crate) fn read<T>(&self, counter: &Counter, with: impl FnOnce(&mut dyn BufRead) -> T) -> Result<T> {
-        let whole = "no thread panics while it holds the lock";
+    pub(crate) fn is_read_once(&self) -> bool {
         match self {
-            Self::Disk(path) => Ok(with(&mut BufReader::new(counter.count(fs_err::File::open(path)?)))),
-            Self::Archive(archive, number) => {
-                let mut archive = archive.lock().expect(whole);
-                archive.read(*number, |file| with(&mut BufReader::new(counter.count(file))))
+            Self::Disk(_) | Self::Archive(..) => false,
+            Self::Once(_) => true,
+            Self::Compressed(place, _) => place.is_read_once(),
+        }
+    }
+
+    /// The file on disk, if this is one or what one holds.
+    pub(crate) fn file(&self) -> Option<&Path> {
+        match self {
+            Self::Disk(path) => Some(path),
+            Self::Archive(..) | Self::Once(_) => None,
+            Self::Compressed(place, _) => place.file(),
+        }
+    }
+
+    /// Without a counter, the file is only looked at, and can be read again.
+    fn open(&self, counter: Option<&Counter>, with: &mut dyn FnMut(&mut dyn BufRead) -> Result<()>) -> Result<()> {
+        let whole = "no thread panics while it holds the lock";
+        let mut counted = |file: &mut dyn Read| match counter {
+            Some(counter) => with(&mut BufReader::new(counter.count(file))),
+            None => with(&mut BufReader::new(file)),
+        };
+        match self {
+            Self::Disk(path) => counted(&mut fs_err::File::open(path)?),
+            Self::Archive(archive, number) => archive.lock().expect(whole).read(*number, counted)?,
+            Self::Once(slot) => {
+                let mut slot = slot.lock().expect(whole);
+                let mut from = slot.take().ok_or_else(|| Error::other("it can be read only once"))?;
+                if counter.is_some() {
+                    return counted(&mut from);
+                }
+                let mut peeking = Peeking { from, copy: Vec::new() };
+                let peeked = counted(&mut peeking);
+                *slot = Some(Box::new(Cursor::new(peeking.copy).chain(peeking.from)));
+                peeked
             }
-            Self::Once(from) => {
-                let from = from.lock().expect(whole).take();
-                let from = from.ok_or_else(|| Error::other("it can be read only once"))?;
-                Ok(with(&mut BufReader::new(from)))
+            Self::Compressed(place, compression) => {
+                place.open(counter, &mut |file| with(&mut BufReader::new(compression.decompress(file)?)))
             }
         }
     }
 
+    fn result_of<T>(&self, counter: Option<&Counter>, with: impl FnOnce(&mut dyn BufRead) -> T) -> Result<T> {
+        let (mut with, mut result) = (Some(with), None);
+        self.open(counter, &mut |file| {
+            result = with.take().map(|with| with(file));
+            Ok(())
+        })?;
+        Ok(result.expect("a file that was opened has been passed on"))
+    }
+
+    /// Reads the file from its beginning, and counts its bytes as they are stored.
+    pub(crate) fn read<T>(&self, counter: &Counter, with: impl FnOnce(&mut dyn BufRead) -> T) -> Result<T> {
+        self.result_of(Some(counter), with)
+    }
+
+    /// Reads the beginning of the file, or one that is not counted.
+    pub(crate) fn peek<T>(&self, with: impl FnOnce(&mut dyn BufRead) -> T) -> Result<T> {
+        self.result_of(None, with)
+    }
+
     /// The first bytes of the file that show what it holds. White space before them is left out.
     pub(crate) fn head(&self) -> Result<Vec<u8>> {
-        self.read(&Counter::default(), |file| {
+        self.peek(|file| {
+            let mut head = Vec::new();
             loop {
-                let mut head = Vec::new();
-                let read = (&mut *file).take(HEAD_BYTES as u64).read_to_end(&mut head)?;
-                if read < HEAD_BYTES || !head.trim_ascii().is_empty() {
+                let bytes = file.fill_buf()?;
+                let count = bytes.len().min(HEAD_BYTES - head.len());
+                head.extend_from_slice(&bytes[..count]);
+                file.consume(count);
+                if head.len() == HEAD_BYTES && head.trim_ascii().is_empty() {
+                    head.clear();
+                } else if count == 0 || head.len() == HEAD_BYTES || is_json(&head) {
+                    // A pipe may deliver JSON one value at a time.
                     return Ok(head);
                 }
             }

@@ -1,16 +1,17 @@
-//! The directory or archive that is being imported, and its parsed catalogs.
+//! The directory or archive that is being imported, and its parsed catalogs and DTDs.
 
 use crate::archive::Archive;
 use crate::limits::CACHED_CATALOG_BYTES_MAX;
 use phoenixmldb_xdm::catalog::Catalogs;
-use std::collections::HashMap;
+use phoenixmldb_xdm::parse::DocumentType;
+use std::collections::{HashMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// What is being imported.
 #[derive(Clone, Default)]
 pub(crate) enum Root {
-    /// Standard input, or a compressed file.
+    /// Standard input.
     #[default]
     Nothing,
     Folder(Arc<PathBuf>),
@@ -33,12 +34,22 @@ pub(crate) fn uri_of(path: &str) -> String {
     path.replace('%', "%25").replace(':', "%3A")
 }
 
-/// What is known about the catalogs of a root.
+/// A DTD that has been read for one document, and serves others with the same declaration and files.
+pub(crate) struct ParsedDtd {
+    pub(crate) key: Vec<String>,
+    /// The URI of that document, to which the URIs of its entities are relative.
+    pub(crate) uri: String,
+    pub(crate) declared: Arc<DocumentType>,
+}
+
+/// What is known about the catalogs and DTDs of a root.
 #[derive(Default)]
 pub(crate) struct Known {
     pub(crate) catalogs: Catalogs,
     /// The URIs of those with other names, once they have been searched for.
     pub(crate) published: Option<Vec<String>>,
+    /// The most recently read is last.
+    pub(crate) dtds: VecDeque<ParsedDtd>,
 }
 
 #[derive(Default)]
@@ -48,11 +59,11 @@ struct Cached {
     bytes: usize,
 }
 
-/// The catalogs of the latest root. One is enough, because files are imported root by root.
+/// The catalogs and DTDs of the latest root. One is enough, because files are imported root by root.
 #[derive(Default)]
-pub(crate) struct CatalogCache(Mutex<Cached>);
+pub(crate) struct RootCache(Mutex<Cached>);
 
-impl CatalogCache {
+impl RootCache {
     /// `lookup` also returns the number of bytes that it has read.
     pub(crate) fn with<T>(&self, root: &Root, lookup: impl FnOnce(&mut Known) -> (T, usize)) -> T {
         let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,24 +1,27 @@
 //! Reads documents on a thread of its own, and stores many at once.
 
-use crate::csv::CsvImport;
-use crate::documents::{Source, Take, documents};
+use crate::documents::Reading;
+use crate::existing::{Existing, check, compare};
+use crate::findings::Unapplied;
+use crate::found::Found;
 use crate::limits::CALLS_MAX;
-use crate::listing::{Found, Kind, Refusal};
 use crate::naming::Naming;
 use crate::numbering::Numbering;
-use crate::place::Counter;
-use crate::split::path::SplitPath;
+use crate::source::{Failure, Refusal, Source, Stop, Take, malformed};
 use futures::{Stream, StreamExt};
 use phoenixmldb_backup::job::{JobError, ShardBatches, further_places};
-use phoenixmldb_client::documents::{NewDocument, PutOptions};
+use phoenixmldb_client::documents::{NewDocument, PutOptions, ReadOptions};
 use phoenixmldb_client::retry::batch_overload_delay;
-use phoenixmldb_client::v1::{DocumentInfo, SchemaViolation};
+use phoenixmldb_client::v1::{Consistency, DocumentInfo, GetDocumentResponse, SchemaViolation};
 use phoenixmldb_client::{Client, ClientError, Code, PublicError};
 use phoenixmldb_types::limits::WARNINGS_MAX;
+use phoenixmldb_xdm::ParseOptions;
+use phoenixmldb_xdm::json::parse_document;
+use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 
 /// Documents in memory at once, in KiB of their text: two of the largest.
 const MEMORY_KIB_MAX: u32 = 128 * 1024;
@@ -30,7 +33,7 @@ const BATCH_BYTES_MAX: usize = 4 << 20;
 const BATCHES_MAX: usize = 4;
 
 /// A document with its share of the memory, or the reason why there is none.
-type Next = Result<(Source, Option<OwnedSemaphorePermit>), Refusal>;
+type Next = Result<(Source, Option<OwnedSemaphorePermit>), Failure>;
 
 /// A document that is still to be stored, or the outcome of one that needs no further call.
 type Pending = Result<(Source, Option<OwnedSemaphorePermit>), Outcome>;
@@ -38,22 +41,14 @@ type Pending = Result<(Source, Option<OwnedSemaphorePermit>), Outcome>;
 /// The files of an import, and how they become documents.
 pub(crate) struct Files {
     pub(crate) found: Vec<Found>,
-    pub(crate) split: Option<SplitPath>,
-    pub(crate) csv: CsvImport,
+    pub(crate) reading: Reading,
     pub(crate) naming: Naming,
-    pub(crate) counter: Counter,
 }
 
 impl Files {
     pub(crate) fn read(self, take: &mut Take<'_>) -> ControlFlow<()> {
-        let Self { found, split, csv, mut naming, counter } = self;
-        found.into_iter().try_for_each(|found| {
-            if found.kind == Kind::Rows {
-                csv.documents(&found, &mut naming, &counter, take)
-            } else {
-                documents(&found, split.as_ref(), &mut naming, &counter, take)
-            }
-        })
+        let Self { found, reading, mut naming } = self;
+        found.into_iter().try_for_each(|found| reading.documents(&found, &mut naming, take))
     }
 }
 
@@ -63,7 +58,7 @@ fn read(files: Files, window: usize) -> impl Stream<Item = Next> {
     let memory = Arc::new(Semaphore::new(MEMORY_KIB_MAX as usize));
     let runtime = tokio::runtime::Handle::current();
     tokio::task::spawn_blocking(move || {
-        let mut take = |source: Result<Source, Refusal>| {
+        let mut take = |source: Result<Source, Failure>| {
             let next = source.map(|source| {
                 let kib = u32::try_from(source.content.len() / 1024).unwrap_or(u32::MAX) + 1;
                 let share = memory.clone().acquire_many_owned(kib.min(MEMORY_KIB_MAX));
@@ -85,8 +80,10 @@ fn read(files: Files, window: usize) -> impl Stream<Item = Next> {
 enum Outcome {
     /// It was stored: the length of its text, and whether it replaced a document.
     Stored { bytes: u64, has_replaced: bool, warnings: Vec<SchemaViolation> },
-    /// There was one of its name, which an import that goes on leaves as it is.
+    /// The container has it already.
     There,
+    /// The rest of its file was not read.
+    Stopped(Stop),
     /// The reason lies in this document. The next one may be stored.
     Refused(Refusal),
     /// No answer came in time.
@@ -96,6 +93,7 @@ enum Outcome {
 }
 
 /// What became of the documents.
+#[derive(Default)]
 pub struct Done {
     /// Documents that this run has stored.
     pub documents: u64,
@@ -107,6 +105,10 @@ pub struct Done {
     pub there: u64,
     /// Documents and files that could not be read or stored, sorted.
     pub refused: Vec<Refusal>,
+    /// Files that were not read to their end.
+    pub stopped: Vec<Stop>,
+    /// What the documents had in their source, and do not have in the cluster.
+    pub unapplied: Vec<Unapplied>,
     /// Those of `documents` that have schema warnings.
     pub warned: u64,
     /// The first of these warnings.
@@ -115,25 +117,51 @@ pub struct Done {
     pub ended: Option<JobError>,
 }
 
+/// Whether a write may replace a document.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Write {
+    Create,
+    Replace,
+}
+
+/// The documents of one batch on their way.
+#[derive(Default)]
+struct Batch {
+    outcomes: Vec<Outcome>,
+    /// Those that need calls of their own.
+    singles: Vec<Source>,
+}
+
 pub(crate) struct Store<'a> {
     client: &'a Client,
     container: &'a str,
-    resumes: bool,
+    existing: Existing,
     numbering: Option<&'a Numbering<'a>>,
-    /// The cluster does not take many documents in one call, because a node runs an older release.
-    one_by_one: AtomicBool,
-    /// How many documents the cluster has accepted: as long as it accepts some, it is busy and not gone.
+    strips_whitespace: OnceCell<bool>,
+    /// The last batch had names that were taken, so the next is read before it is written.
+    expects_existing: AtomicBool,
+    /// A node runs release 0.6.0, whose batches always replace documents.
+    creates_singly: AtomicBool,
+    /// How many calls the cluster has answered: as long as it answers some, it is busy and not gone.
     accepted: AtomicU64,
 }
 
-fn refusal(what: String, error: &PublicError) -> Refusal {
+fn refusal(source: &Source, error: &PublicError) -> Refusal {
+    // The cluster knows only the position in the record, and not the one in its file.
+    if error.code == Code::MalformedDocument
+        && source.origin.is_some()
+        && let Err(fault) = parse_document(&source.content, &ParseOptions::default())
+    {
+        return source.refusal(malformed(&source.content, source.origin, &fault));
+    }
     let help = if error.help.is_empty() { String::new() } else { format!("; {}", error.help) };
-    Refusal { what, why: format!("{}{}{help}", error.message, further_places(error, "; ")) }
+    source.refusal(format!("{}{}{help}", error.message, further_places(error, "; ")))
 }
 
-/// Whether a put replaced a document. The new version keeps the creation time of the one that it replaces.
-fn has_replaced(stored: &DocumentInfo) -> bool {
-    stored.created_ms < stored.modified_ms
+fn stored(source: &Source, info: DocumentInfo) -> Outcome {
+    // A new version keeps the creation time of the one that it replaces.
+    let has_replaced = info.created_ms < info.modified_ms;
+    Outcome::Stored { bytes: source.content.len() as u64, has_replaced, warnings: info.warnings }
 }
 
 /// Whether a refusal has a reason that goes away by itself.
@@ -161,142 +189,236 @@ impl<'a> Store<'a> {
     pub(crate) fn new(
         client: &'a Client,
         container: &'a str,
-        resumes: bool,
+        existing: Existing,
         numbering: Option<&'a Numbering<'a>>,
     ) -> Self {
         Self {
             client,
             container,
-            resumes,
+            existing,
             numbering,
-            one_by_one: AtomicBool::new(resumes),
+            strips_whitespace: OnceCell::new(),
+            expects_existing: AtomicBool::new(existing != Existing::Compare),
+            creates_singly: AtomicBool::new(false),
             accepted: AtomicU64::new(0),
         }
     }
 
     /// Gives a document its final name. The first one from standard input is stored here, to claim the numbered names.
     async fn named(&self, next: Next) -> Pending {
-        let (source, share) = next.map_err(Outcome::Refused)?;
+        let (source, share) = next.map_err(|failure| match failure {
+            Failure::Rejected(refusal) => Outcome::Refused(refusal),
+            Failure::Stopped(stop) => Outcome::Stopped(stop),
+        })?;
         let Some(numbering) = self.numbering.filter(|_| source.is_numbered_input) else { return Ok((source, share)) };
         if numbering.needs_claim() {
-            match Box::pin(self.one(source.clone(), true)).await {
-                Outcome::There => numbering.move_to_unique_prefix(),
-                stored @ Outcome::Stored { .. } => {
+            match Box::pin(self.put(&source, Write::Create)).await? {
+                None => numbering.move_to_unique_prefix(),
+                Some(stored) => {
                     numbering.mark_claimed();
                     return Err(stored);
                 }
-                failed @ (Outcome::Refused(_) | Outcome::Late(..) | Outcome::Ended(_)) => return Err(failed),
             }
         }
         Ok((numbering.renamed(source), share))
     }
 
-    async fn one(&self, source: Source, no_overwrite: bool) -> Outcome {
-        let Source { what, name, content, media_type, metadata, .. } = source;
-        let bytes = content.len() as u64;
-        // A repeated put must not take the document that it has stored itself for an existing one.
-        let client = self.client.for_one_put();
+    /// Repeats a call for one document while the cluster is busy. `None`: it has failed with one of the `expected` codes.
+    async fn call<T, F: Future<Output = Result<T, ClientError>>>(
+        &self,
+        source: &Source,
+        expected: &[Code],
+        attempt: impl Fn() -> F,
+    ) -> Result<Option<T>, Outcome> {
         loop {
             let before = self.accepted.load(Ordering::Relaxed);
-            let options = PutOptions { metadata: metadata.clone(), no_overwrite, ..PutOptions::default() };
-            let answer = match &media_type {
-                Some(media_type) => {
-                    client.put_binary(self.container, &name, media_type, content.clone(), options).await
-                }
-                None => client.put_document_with(self.container, &name, content.clone(), options).await,
-            };
-            let error = match answer {
-                Ok(answer) => {
+            let error = match attempt().await {
+                Err(error) if !error.code().is_some_and(|code| expected.contains(&code)) => error,
+                answer => {
                     self.accepted.fetch_add(1, Ordering::Relaxed);
-                    let stored = answer.document.unwrap_or_default();
-                    return Outcome::Stored { bytes, has_replaced: has_replaced(&stored), warnings: stored.warnings };
+                    return Ok(answer.ok());
                 }
-                Err(error) => error,
             };
             let late = match &error {
-                ClientError::Refused { error, .. } if error.code == Code::DocumentExists && no_overwrite => {
-                    self.accepted.fetch_add(1, Ordering::Relaxed);
-                    return Outcome::There;
-                }
                 ClientError::Refused { error, .. } if error.code.concerns_one_document() => {
-                    return Outcome::Refused(refusal(what, error));
+                    return Err(Outcome::Refused(refusal(source, error)));
                 }
                 ClientError::Refused { error, .. } => passes(error.code),
                 ClientError::Timeout { .. } => true,
                 ClientError::Options(_) | ClientError::Unreachable { .. } | ClientError::Custom(_) => false,
             };
             if !late {
-                return Outcome::Ended(error.into());
+                return Err(Outcome::Ended(error.into()));
             }
-            // The cluster is only busy if it has stored other documents meanwhile.
+            // The cluster is only busy if it has answered other calls meanwhile.
             if self.accepted.load(Ordering::Relaxed) == before {
-                return Outcome::Late(Refusal { what, why: error.to_string() }, error.into());
+                return Err(Outcome::Late(source.refusal(error.to_string()), error.into()));
             }
             wait_out(error.overload_delay()).await;
         }
     }
 
-    /// Stores documents in one call. `None`: they have to be stored one by one.
-    async fn in_one_call(&self, documents: &[Source]) -> Option<Vec<Result<DocumentInfo, PublicError>>> {
-        if self.one_by_one.load(Ordering::Relaxed) || documents.len() < 2 {
-            return None;
-        }
-        let new = |document: &Source| {
-            let Source { name, content, metadata, .. } = document.clone();
-            NewDocument { name, content, metadata }
+    /// Stores one document. `None`: its name is taken.
+    async fn put(&self, source: &Source, write: Write) -> Result<Option<Outcome>, Outcome> {
+        let Source { name, content, media_type, metadata, .. } = source;
+        // A repeated put must not take the document that it has stored itself for an existing one.
+        let client = &self.client.for_one_put();
+        let attempt = || async move {
+            let options = PutOptions {
+                metadata: metadata.clone(),
+                no_overwrite: write == Write::Create,
+                ..PutOptions::default()
+            };
+            match media_type {
+                Some(media_type) => client.put_binary(self.container, name, media_type, content.clone(), options).await,
+                None => client.put_document_with(self.container, name, content.clone(), options).await,
+            }
         };
-        match self.client.put_documents(self.container, documents.iter().map(new).collect()).await {
-            Ok(results) => {
-                wait_out(batch_overload_delay(&results)).await;
-                Some(results)
-            }
-            Err(error) => {
-                if matches!(error.code(), Some(Code::InvalidArgument | Code::Unsupported)) {
-                    self.one_by_one.store(true, Ordering::Relaxed);
-                }
-                wait_out(error.overload_delay()).await;
-                None
-            }
+        let answer = self.call(source, &[Code::DocumentExists], attempt).await?;
+        Ok(answer.map(|answer| stored(source, answer.document.unwrap_or_default())))
+    }
+
+    /// The outcome of a document whose name is taken. `None`: it has to replace the other one.
+    async fn settle(&self, source: &Source, other: Option<&GetDocumentResponse>) -> Option<Outcome> {
+        let strips = self.strips_whitespace.get_or_init(|| async {
+            let options = self.client.get_container(self.container).await.ok().and_then(|container| container.options);
+            options.is_some_and(|options| options.preserve_whitespace == Some(false))
+        });
+        let unread = "a document of this name exists, and could not be read to compare it, which needs the get permission; \
+                      add --overwrite or --resume";
+        let compared = match (self.existing, other) {
+            (Existing::Skip, _) => check(source),
+            (Existing::Compare | Existing::Overwrite, None) => Err(unread.to_owned()),
+            (Existing::Compare | Existing::Overwrite, Some(other)) => compare(source, other, *strips.await),
+        };
+        match compared {
+            Ok(()) => Some(Outcome::There),
+            Err(why) => (self.existing != Existing::Overwrite).then(|| Outcome::Refused(source.refusal(why))),
         }
     }
 
-    async fn many(&self, batch: Vec<Pending>) -> Vec<Outcome> {
-        let (mut outcomes, mut documents, mut shares) = (Vec::new(), Vec::new(), Vec::new());
-        for next in batch {
-            match next {
-                Ok((document, share)) => {
-                    documents.push(document);
-                    shares.push(share);
-                }
-                Err(outcome) => outcomes.push(outcome),
-            }
+    /// Stores or compares one document with calls of its own.
+    async fn one(&self, source: Source) -> Result<Outcome, Outcome> {
+        if let Some(outcome) = self.put(&source, Write::Create).await? {
+            return Ok(outcome);
         }
-        let (mut left, documents): (Vec<Source>, Vec<Source>) =
-            documents.into_iter().partition(|document: &Source| document.media_type.is_some());
-        let results = self.in_one_call(&documents).await;
-        for (place, document) in documents.into_iter().enumerate() {
-            match results.as_ref().and_then(|results| results.get(place)) {
-                Some(Ok(stored)) => {
+        let options = || ReadOptions { consistency: Consistency::Strong, ..ReadOptions::default() };
+        let read = || self.client.get_document_with(self.container, &source.name, options());
+        let other = match self.existing {
+            Existing::Skip => None,
+            Existing::Compare | Existing::Overwrite => {
+                self.call(&source, &[Code::PermissionDenied, Code::DocumentNotFound, Code::Internal], read).await?
+            }
+        };
+        match self.settle(&source, other.as_ref()).await {
+            Some(outcome) => Ok(outcome),
+            None => Ok(self.put(&source, Write::Replace).await?.unwrap_or(Outcome::There)),
+        }
+    }
+
+    /// Stores documents in one call, and returns those that were turned away because some name is taken.
+    async fn in_one_call(&self, documents: Vec<Source>, write: Write, batch: &mut Batch) -> Vec<Source> {
+        if documents.is_empty() || (write == Write::Create && self.creates_singly.load(Ordering::Relaxed)) {
+            batch.singles.extend(documents);
+            return Vec::new();
+        }
+        let new = |Source { name, content, metadata, .. }: &Source| NewDocument {
+            name: name.clone(),
+            content: content.clone(),
+            metadata: metadata.clone(),
+        };
+        let all = documents.iter().map(new).collect();
+        let answer = match write {
+            Write::Create => self.client.create_documents(self.container, all).await,
+            Write::Replace => self.client.put_documents(self.container, all).await,
+        };
+        self.creates_singly
+            .fetch_or(answer.as_ref().is_err_and(|error| error.code() == Some(Code::Unsupported)), Ordering::Relaxed);
+        wait_out(answer.as_ref().map_or_else(ClientError::overload_delay, |results| batch_overload_delay(results)))
+            .await;
+        let mut results = answer.unwrap_or_default().into_iter();
+        let mut turned_away = Vec::new();
+        for document in documents {
+            match results.next() {
+                Some(Ok(info)) => {
                     self.accepted.fetch_add(1, Ordering::Relaxed);
-                    let bytes = document.content.len() as u64;
-                    outcomes.push(Outcome::Stored {
-                        bytes,
-                        has_replaced: has_replaced(stored),
-                        warnings: stored.warnings.clone(),
-                    });
+                    batch.outcomes.push(stored(&document, info));
                 }
+                Some(Err(error)) if error.code == Code::DocumentExists => turned_away.push(document),
                 Some(Err(error))
                     if error.code.concerns_one_document()
                         && !matches!(error.code, Code::TxnConflict | Code::TooLarge) =>
                 {
-                    outcomes.push(Outcome::Refused(refusal(document.what, error)));
+                    batch.outcomes.push(Outcome::Refused(refusal(&document, &error)));
                 }
                 // Alone it may succeed, or say what is wrong.
-                Some(Err(_)) | None => left.push(document),
+                Some(Err(_)) | None => batch.singles.push(document),
             }
         }
-        let single = futures::stream::iter(left).map(|document| self.one(document, self.resumes));
-        outcomes.extend(single.buffer_unordered(CALLS_MAX / BATCHES_MAX).collect::<Vec<_>>().await);
+        turned_away
+    }
+
+    /// Reads what the container has under the names of these documents, and stores only those that are needed.
+    async fn after_reading(&self, documents: Vec<Source>, batch: &mut Batch) {
+        let names = documents.iter().map(|document| document.name.clone()).collect();
+        let (mut absent, mut different) = (Vec::new(), Vec::new());
+        match self.client.get_documents(self.container, names, Consistency::Strong, None).await {
+            Ok(read) => {
+                self.accepted.fetch_add(1, Ordering::Relaxed);
+                self.expects_existing.store(read.documents.len() + read.omitted.len() > 0, Ordering::Relaxed);
+                let name_of = |got: &GetDocumentResponse| got.document.as_ref().map(|info| info.name.clone());
+                let others: HashMap<_, _> =
+                    read.documents.into_iter().filter_map(|got| Some((name_of(&got)?, got))).collect();
+                let omitted: HashSet<String> = read.omitted.into_iter().collect();
+                for document in documents {
+                    match others.get(&document.name) {
+                        None if omitted.contains(&document.name) => batch.singles.push(document),
+                        None => absent.push(document),
+                        other => match self.settle(&document, other).await {
+                            Some(outcome) => batch.outcomes.push(outcome),
+                            None => different.push(document),
+                        },
+                    }
+                }
+            }
+            Err(error) if error.code() == Some(Code::PermissionDenied) && self.existing == Existing::Overwrite => {
+                different = documents;
+            }
+            Err(_) => {
+                self.expects_existing.store(false, Ordering::Relaxed);
+                batch.singles.extend(documents);
+            }
+        }
+        for (documents, write) in [(absent, Write::Create), (different, Write::Replace)] {
+            let turned_away = self.in_one_call(documents, write, batch).await;
+            batch.singles.extend(turned_away);
+        }
+    }
+
+    async fn many(&self, pending: Vec<Pending>) -> Vec<Outcome> {
+        let (mut batch, mut documents, mut shares) = (Batch::default(), Vec::new(), Vec::new());
+        for next in pending {
+            match next {
+                Ok((document, share)) => {
+                    if document.media_type.is_some() { &mut batch.singles } else { &mut documents }.push(document);
+                    shares.push(share);
+                }
+                Err(outcome) => batch.outcomes.push(outcome),
+            }
+        }
+        if documents.len() == 1 {
+            batch.singles.append(&mut documents);
+        }
+        if !self.expects_existing.load(Ordering::Relaxed) {
+            documents = self.in_one_call(documents, Write::Create, &mut batch).await;
+        }
+        if !documents.is_empty() {
+            Box::pin(self.after_reading(documents, &mut batch)).await;
+        }
+        let Batch { mut outcomes, singles } = batch;
+        let singles = futures::stream::iter(singles).map(|document| self.one(document));
+        let ended: Vec<_> = singles.buffer_unordered(CALLS_MAX / BATCHES_MAX).collect().await;
+        outcomes.extend(ended.into_iter().map(|(Ok(outcome) | Err(outcome))| outcome));
         outcomes
     }
 
@@ -313,16 +435,7 @@ impl<'a> Store<'a> {
         let outcomes = batches.map(|batch| self.many(batch)).buffer_unordered(BATCHES_MAX);
         // Unless its type is erased, rustc cannot prove that a future which holds this stream is `Send`.
         let mut outcomes = outcomes.flat_map(futures::stream::iter).boxed();
-        let mut done = Done {
-            documents: 0,
-            bytes: 0,
-            replaced: 0,
-            there: 0,
-            refused,
-            warned: 0,
-            warnings: Vec::new(),
-            ended: None,
-        };
+        let mut done = Done { refused, ..Done::default() };
         let mut late_in_a_row = 0;
         while let Some(outcome) = outcomes.next().await {
             match outcome {
@@ -336,6 +449,7 @@ impl<'a> Store<'a> {
                 }
                 Outcome::There => (done.there, late_in_a_row) = (done.there + 1, 0),
                 Outcome::Refused(refusal) => done.refused.push(refusal),
+                Outcome::Stopped(stop) => done.stopped.push(stop),
                 Outcome::Late(refusal, error) => {
                     done.refused.push(refusal);
                     late_in_a_row += 1;
@@ -352,7 +466,8 @@ impl<'a> Store<'a> {
             }
             progress(done.documents + done.there);
         }
-        done.refused.sort();
+        done.refused.sort_by(|first, second| first.order().cmp(&second.order()));
+        done.stopped.sort_by(|first, second| first.what.cmp(&second.what));
         done
     }
 }

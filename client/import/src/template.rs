@@ -3,6 +3,8 @@
 //! Element names are read as in `--split`: a prefix means what it means in the document, and a name without one matches
 //! any namespace, unless the document has that name in no namespace.
 
+use crate::position::Origin;
+use crate::source::malformed;
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::json::parse_document;
 use phoenixmldb_xdm::{Error, ErrorCode, Item, Node, NodeKind, ParseOptions, Str, Tree};
@@ -123,7 +125,7 @@ impl Template {
     }
 
     /// The name of a document. Errors: it is not well-formed, or an expression does not have exactly one value in it.
-    pub(crate) fn name(&self, content: &[u8]) -> Result<String, String> {
+    pub(crate) fn name(&self, content: &[u8], origin: Option<Origin>) -> Result<String, String> {
         let mut context = DynamicContext::new(self.now, Arc::new(NoResolver));
         let mut parsed: Option<Arc<Tree>> = None;
         let mut name = String::new();
@@ -133,7 +135,8 @@ impl Template {
                 Part::Value(expression) => {
                     let tree = match parsed.take() {
                         Some(tree) => tree,
-                        None => parse_document(content, &ParseOptions::default()).map_err(|error| error.to_string())?,
+                        None => parse_document(content, &ParseOptions::default())
+                            .map_err(|error| malformed(content, origin, &error))?,
                     };
                     context.context_item = Some(Item::Node(Node::root_of(&tree)));
                     let text = &expression.text;
@@ -162,7 +165,7 @@ mod tests {
     use super::*;
 
     fn name(template: &str, content: &str) -> Result<String, String> {
-        Template::parse(template, Moment::DEFAULT)?.name(content.as_bytes())
+        Template::parse(template, Moment::DEFAULT)?.name(content.as_bytes(), None)
     }
 
     #[test]
@@ -181,8 +184,8 @@ mod tests {
         assert_eq!(name("{/a/id}", "<a xmlns:p='u'><p:id>1</p:id><id>2</id></a>").unwrap(), "2");
 
         let template = Template::parse("{/p:a/id}", Moment::DEFAULT).unwrap();
-        assert_eq!(template.name(b"<p:a xmlns:p='u'><id>1</id></p:a>").unwrap(), "1");
-        assert_eq!(template.name(b"<p:a xmlns:p='v'><p:id>2</p:id></p:a>").unwrap(), "2");
+        assert_eq!(template.name(b"<p:a xmlns:p='u'><id>1</id></p:a>", None).unwrap(), "1");
+        assert_eq!(template.name(b"<p:a xmlns:p='v'><p:id>2</p:id></p:a>", None).unwrap(), "2");
     }
 
     #[test]

@@ -6,8 +6,10 @@ use phoenixmldb_client::documents::PutOptions;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, TransactionOptions};
 use phoenixmldb_cluster_tests::random::{self, Draw, RandomDocument};
-use phoenixmldb_cluster_tests::{cli, cli_command, drill_size, healthy, ok, turn, until};
+use phoenixmldb_cluster_tests::{cli, cli_command, drill_size, healthy, ok, refused, turn, until};
 use phoenixmldb_local::sibling;
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -112,15 +114,27 @@ async fn compare(servers: &Servers, options: &ContainerOptions, seed: u64) -> Co
         assert_eq!(content_of(client, &name(copy)).await, first);
     }
 
-    // Exports into the same folder again, after documents and metadata have changed.
+    // A repeated import finds every document equal, whatever its spelling, and the container strips whitespace or not.
+    let said = ok(&cli(at, &["import", &name("second"), &file("out")]));
+    assert!(said.starts_with("0 documents stored") && said.ends_with("40 already present\n"), "{said}");
+
     for name in first.0.keys().step_by(2) {
         let options = PutOptions { metadata: Some(BTreeMap::new()), ..PutOptions::default() };
         client.put_document_with(&container, name, "<map><k>1</k></map>", options).await.unwrap();
     }
     let changed = content_of(client, &container).await;
-    ok(&cli(at, &["export", &container, &file("out")])).clear();
-    ok(&cli(at, &["import", &name("fourth"), &file("out")])).clear();
+    let (status, told) = refused(&cli(at, &["export", &container, &file("out")]));
+    assert!(status == 8 && told.contains("name a new or empty directory"), "{told}");
+    ok(&cli(at, &["export", &container, &file("later")])).clear();
+    ok(&cli(at, &["import", &name("fourth"), &file("later")])).clear();
     assert_eq!(content_of(client, &name("fourth")).await, changed);
+
+    // The earlier export replaces the later edits only on request.
+    assert_eq!(cli(at, &["import", &container, &file("out")]).status.code(), Some(9));
+    assert_eq!(content_of(client, &container).await, changed);
+    let said = ok(&cli(at, &["import", &container, &file("out"), "--overwrite"]));
+    assert!(said.starts_with("20 documents stored") && said.ends_with("20 already present, 20 replaced\n"), "{said}");
+    assert_eq!(content_of(client, &container).await, first);
     first
 }
 
@@ -218,19 +232,83 @@ async fn every_file_of_a_large_folder_is_stored_or_named(servers: &Servers) {
     let pty = crate::pty::Pty::start(&line, (250, 40), &[]).end();
     let shown = String::from_utf8_lossy(&pty.bytes);
     assert!(shown.contains("% of "), "no bar: {}", pty.text());
-    assert_eq!(shown.matches("rejected: ").count(), 400);
+    assert_eq!(shown.matches("rejected: ").count(), 600);
     let end = pty.text();
-    assert!(end.contains("1000 documents stored") && end.contains("; 400 rejected, 600 skipped"), "{end}");
+    assert!(end.contains("1000 documents stored") && end.contains("; 600 rejected, 400 skipped"), "{end}");
     assert!(!end.contains(" replaced"), "{end}");
 
     let output = cli(std::slice::from_ref(&node.client), &["import", "all", &files.display().to_string(), "--json"]);
     assert_eq!(output.status.code(), Some(9));
     let said: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     let count = |field: &str| said[field].as_array().unwrap().len();
-    assert_eq!((said["documents"].as_u64(), count("refused"), count("passedOver")), (Some(1_000), 400, 600));
-    assert_eq!(said["replaced"].as_u64(), Some(1_000));
+    assert_eq!((said["existing"].as_u64(), count("refused"), count("passedOver")), (Some(1_000), 600, 400));
+    assert_eq!(said["documents"].as_u64(), Some(0));
     assert_eq!(client.get_container("all").await.unwrap().documents, 1_000);
     assert!(said["refused"].as_array().unwrap().iter().all(|file| !file["why"].as_str().unwrap().is_empty()));
+}
+
+/// The opening and the closing of a file, and how it writes a record with a value: in its usual spelling, in another one, and
+/// malformed.
+const FORMATS: [(&[&str], [&str; 2], [&str; 3]); 4] = [
+    (&[], ["", ""], [r#"{"v":#}"#, r#"{ "\u0076": # }"#, r#"{"v":#"#]),
+    (&["--split", "/array/_"], ["[", "]"], [r#"{"v":#},"#, r##"{"v":{"$numberInt":"#"}},"##, r#"{"v":NaN},"#]),
+    (
+        &["--split", "/all/map"],
+        ["<all>", "</all>"],
+        ["<map><v>#</v></map>", "<map ><v><![CDATA[#]]></v></map>", "<map><v>#"],
+    ),
+    (&["--csv"], ["v,name", ""], ["#,a", "\"#\",\"a\"", "#,a,b"]),
+];
+
+/// Imports seeded files over each other, in a plain container and in one whose batches are transactions.
+async fn stored_present_and_rejected_add_up_to_the_records(servers: &Servers) {
+    let mut draw = SmallRng::seed_from_u64(random::seed());
+    let file = servers.folder().join("records").display().to_string();
+    for (number, (flags, [opening, closing], spellings)) in FORMATS.into_iter().enumerate() {
+        let container = format!("records-{number}");
+        let shard_key_path = if draw.random() { "/map/v".to_owned() } else { String::new() };
+        let options = ContainerOptions { shard_key_path, ..ContainerOptions::default() };
+        servers.client.create_container(&container, options, false).await.unwrap();
+        let mut model = BTreeMap::<usize, u32>::new();
+        for mode in [None, None, Some("--resume"), Some("--overwrite"), None] {
+            let mut lines = Vec::from_iter((!opening.is_empty()).then(|| opening.to_owned()));
+            let (mut stored, mut present, mut rejected) = (0, 0, Vec::new());
+            let count = draw.random_range(3..=drill_size(60, 3_000));
+            for record in 1..=count {
+                let value = draw.random_range(1..=3);
+                let spelling =
+                    if record > 1 && record < count && draw.random_ratio(1, 8) { 2 } else { draw.random_range(0..2) };
+                lines.push(spellings[spelling].replace('#', &value.to_string()));
+                match model.get(&record) {
+                    _ if spelling == 2 => rejected.push(lines.len()),
+                    Some(old) if *old == value || mode == Some("--resume") => present += 1,
+                    Some(_) if mode.is_none() => rejected.push(lines.len()),
+                    Some(_) | None => {
+                        model.insert(record, value);
+                        stored += 1;
+                    }
+                }
+            }
+            std::fs::write(&file, lines.join("\n") + "\n" + closing).unwrap();
+            let output =
+                cli(&servers.endpoints(), &[&["import", &container, &file, "--json"], flags, mode.as_slice()].concat());
+            let said: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+            let lines = Vec::from_iter(
+                said["refused"].as_array().unwrap().iter().map(|refusal| refusal["line"].as_u64().unwrap() as usize),
+            );
+            assert_eq!(
+                (&said["documents"], &said["existing"], &lines),
+                (&stored.into(), &present.into(), &rejected),
+                "{flags:?} {mode:?}"
+            );
+            assert_eq!(output.status.success(), rejected.is_empty());
+        }
+        let values = documents(&servers.client, &container, None).await.into_iter().map(|(name, (text, _))| {
+            let digits = |text: &str| text.replace(|c: char| !c.is_ascii_digit(), "").parse::<u32>().unwrap();
+            (digits(&name) as usize, digits(&text))
+        });
+        assert_eq!(BTreeMap::from_iter(values), model, "{flags:?}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -238,6 +316,7 @@ async fn an_import_accounts_for_all_its_input() {
     let _turn = turn().await;
     let servers = &Servers::start(1, 2, &[]).await;
     servers.step(an_import_from_standard_input_overwrites_no_earlier_one(servers)).await;
+    servers.step(stored_present_and_rejected_add_up_to_the_records(servers)).await;
     servers.step(a_terminal_shows_the_progress_of_an_import(servers)).await;
     servers.step(every_file_of_a_large_folder_is_stored_or_named(servers)).await;
 }

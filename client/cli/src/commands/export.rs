@@ -23,7 +23,7 @@ Examples:
 pub(crate) struct Export {
     /// Container name
     container: String,
-    /// Output directory; existing files are overwritten
+    /// Output directory, which must be new or empty; with --prefix, it must have no documents with that prefix
     folder: PathBuf,
     /// Export only documents whose names start with this prefix
     #[arg(long, default_value = "")]

@@ -13,14 +13,17 @@ use phoenixmldb_client::documents::PutOptions;
 use phoenixmldb_client::v1::PutDocumentResponse;
 use phoenixmldb_client::violations::with_list;
 use phoenixmldb_client::{Client, ClientError, Code, PublicError};
-use phoenixmldb_import::{DtdDefaults, Neighbors, by_extension, has_values};
+use phoenixmldb_import::{Dtds, Neighbors, by_extension, has_values};
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
 use phoenixmldb_types::{MediaType, shell};
 use phoenixmldb_xdm::json::parse_document;
 use phoenixmldb_xdm::{ParseError, ParseOptions};
 use serde_json::json;
-use std::io::{IsTerminal, Read};
+use std::io::{BufReader, IsTerminal, Read};
 use std::path::{Path, PathBuf};
+
+/// The beginning of a large document in which its DOCTYPE is looked for, in bytes.
+const PROLOG_BYTES_MAX: u64 = 4 << 20;
 
 /// Store a document
 #[derive(clap::Parser)]
@@ -46,7 +49,7 @@ pub(crate) struct Put {
     /// Replace xi:include elements with the files that they refer to, which must be in or below the file's directory
     #[arg(long, conflicts_with_all = ["binary", "media_type"])]
     xinclude: bool,
-    /// Apply the attribute defaults of an external DTD even if the document can be parsed without it
+    /// Warn if the DTD that the document names is missing, so that its attribute defaults cannot be applied
     #[arg(long, conflicts_with_all = ["binary", "media_type"])]
     dtd_defaults: bool,
     /// Locate DTDs with this XML catalog; they must be in or below its directory
@@ -70,16 +73,28 @@ impl Put {
         self.completed(file, read_input(file)?)
     }
 
+    fn neighbors(&self, file: &Path) -> Neighbors {
+        let mut neighbors = if file == Path::new("-") { Neighbors::default() } else { Neighbors::of_file(file) };
+        neighbors.expands_inclusions = self.xinclude;
+        neighbors.dtds = Dtds::new(self.catalog.clone(), self.dtd_defaults).into();
+        neighbors
+    }
+
+    /// Whether a document that is streamed from `text` needs other files, which only `import` reads for it.
+    fn needs_files(&self, file: &Path, text: &Path) -> std::io::Result<bool> {
+        let mut head = Vec::new();
+        fs_err::File::open(text)?.take(PROLOG_BYTES_MAX).read_to_end(&mut head)?;
+        Ok(self.media_type().is_none() && (self.xinclude || self.neighbors(file).has_dtd(&head)))
+    }
+
     /// A text with what it needs of the files beside it.
     fn completed(&self, file: &Path, text: Vec<u8>) -> Result<Vec<u8>, CliError> {
         if self.media_type().is_some() {
             return Ok(text);
         }
-        let mut neighbors = if file == Path::new("-") { Neighbors::default() } else { Neighbors::of_file(file) };
-        neighbors.expands_inclusions = self.xinclude;
-        neighbors.dtd_defaults = DtdDefaults::new(self.dtd_defaults).with_catalog(self.catalog.clone()).into();
+        let neighbors = self.neighbors(file);
         let completed = neighbors.complete(text);
-        if let Some(warning) = neighbors.dtd_defaults.warning() {
+        if let Some(warning) = neighbors.dtds.warning() {
             report(warning);
         }
         completed.map_err(|why| {
@@ -152,14 +167,22 @@ impl Text {
         Ok(Self::Spooled(spool.into_temp_path()))
     }
 
+    /// The file, unless the text is in memory.
+    fn file(&self) -> Option<&Path> {
+        match self {
+            Self::InMemory(_) => None,
+            Self::File(file) => Some(file),
+            Self::Spooled(file) => Some(file),
+        }
+    }
+
     /// Whether it is a list of JSON values, and not one document.
     fn has_values(&self) -> std::io::Result<bool> {
-        let file: &Path = match self {
-            Self::InMemory(text) => return Ok(has_values(&mut &text[..])?.1),
-            Self::File(file) => file,
-            Self::Spooled(file) => file,
-        };
-        Ok(has_values(&mut std::io::BufReader::new(fs_err::File::open(file)?))?.1)
+        match self {
+            Self::InMemory(text) => has_values(&mut &text[..]),
+            Self::File(file) => has_values(&mut BufReader::new(fs_err::File::open(file)?)),
+            Self::Spooled(file) => has_values(&mut BufReader::new(fs_err::File::open(&**file)?)),
+        }
     }
 }
 
@@ -193,15 +216,16 @@ impl Command for Put {
         let text = Text::read(self.input("put")?).map_err(|error| CliError::io(&error))?;
         self.binary |= matches!(&text, Text::InMemory(text) if self.is_plain_schema(text));
         let file = self.input("put")?;
+        if let Some(large) = text.file()
+            && self.needs_files(file, large).map_err(|error| CliError::io(&error))?
+        {
+            let flag = if self.xinclude { " --xinclude" } else { "" };
+            let error =
+                CliError::usage(format!("put reads DTDs and inclusions only for up to {DOCUMENT_BYTES_MAX} bytes"));
+            return Err(error.next(format!("phoenixmldb-cluster import {} FILE{flag}", shell::word(&self.container))));
+        }
         let text = match text {
             Text::InMemory(text) => Text::InMemory(self.completed(file, text.into())?.into()),
-            Text::File(_) | Text::Spooled(_) if self.xinclude || self.dtd_defaults => {
-                let flag = if self.xinclude { "--xinclude" } else { "--dtd-defaults" };
-                let error = CliError::usage(format!("put {flag} is limited to {DOCUMENT_BYTES_MAX} bytes"));
-                return Err(
-                    error.next(format!("phoenixmldb-cluster import {} FILE {flag}", shell::word(&self.container)))
-                );
-            }
             large @ (Text::File(_) | Text::Spooled(_)) => large,
         };
         let answer = match &text {

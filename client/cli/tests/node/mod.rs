@@ -239,6 +239,10 @@ impl DocumentServiceStub for DocumentNode {
         Ok(Response::new(PutDocumentsResponse { results }))
     }
 
+    async fn create_documents(&self, put: Request<PutDocumentsRequest>) -> Answer<PutDocumentsResponse> {
+        self.put_documents(put).await
+    }
+
     async fn get_document(&self, get: Request<GetDocumentRequest>) -> Answer<GetDocumentResponse> {
         let get = get.get_ref();
         let read = read(&get.container, get.consistency())?.filter(|_| get.container == CUT_OFF);

@@ -1,11 +1,12 @@
 //! Converts a cell to JSON by the type of its column.
 
-use crate::csv::columns::{Column, Type, boolean, is_gap, text_formula};
-use crate::csv::dates::{Order, readings};
-use crate::csv::numbers::{Decimal, evidence, is_number, number, respelled};
+use crate::csv::columns::{Column, Conventions, Type, boolean, boolean_letter, is_gap, text_formula};
+use crate::csv::dates::{Order, in_utc, readings};
+use crate::csv::numbers::{Decimal, evidence, is_long_integer, is_number, number, respelled};
 use crate::csv::options::CsvOptions;
+use crate::csv::rows::Form;
 use phoenixmldb_xdm::error::quoted;
-use phoenixmldb_xdm::formulas::{unguard, unguard_start};
+use phoenixmldb_xdm::formulas::unguard;
 use serde_json::Value;
 use std::borrow::Cow;
 
@@ -21,6 +22,7 @@ pub(super) enum Doubt {
     NumberInText,
     DecimalComma,
     Unit,
+    Padded,
 }
 
 impl Doubt {
@@ -38,6 +40,7 @@ impl Doubt {
             Self::NumberInText => ("a number in a column of text", " unless you add --number-column"),
             Self::DecimalComma => ("a number only with --decimal comma", ""),
             Self::Unit => ("a number with a unit", ""),
+            Self::Padded => ("surrounded by whitespace", " with it, unless you add --trim"),
         }
     }
 }
@@ -45,8 +48,8 @@ impl Doubt {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Remark {
     Doubt(Doubt),
-    /// The value depends on a guess, which this flag overrides.
-    Guess(&'static str),
+    /// The value was rewritten, which this flag overrides.
+    Rewritten(&'static str),
 }
 
 pub(super) struct Converted {
@@ -81,17 +84,19 @@ fn appearance(cell: &str, options: &CsvOptions) -> Option<Doubt> {
 
 impl Column {
     /// Error: the cell is a different number with each decimal separator.
-    fn number(&self, cell: &str, options: &CsvOptions) -> Result<Option<Converted>, String> {
-        let may_respell = self.kind == Type::Number && !options.legacy_types;
-        let plain = if may_respell { respelled(cell) } else { Cow::Borrowed(cell) };
+    fn number(&self, cell: &str) -> Result<Option<Converted>, String> {
+        let plain = if self.kind == Type::Number { respelled(cell) } else { Cow::Borrowed(cell) };
         let point = number(&plain, Decimal::Point);
         let comma = number(&plain, Decimal::Comma);
         let is_ambiguous = point.is_some() && comma.is_some() && point != comma;
         let decimal = self.decimal.or_else(|| evidence(&plain));
-        if let (None, Some(point), Some(comma)) = (decimal, &point, &comma)
-            && is_ambiguous
-            && (!self.assumes_point || plain.contains(','))
-        {
+        let is_unproven = match decimal {
+            None => !self.assumes_point || plain.contains(','),
+            // Other columns alone do not make a number a thousand times larger.
+            Some(Decimal::Point) => self.borrows_decimal && !self.may_group && plain.contains(','),
+            Some(Decimal::Comma) => self.borrows_decimal && !self.may_group && plain.contains('.'),
+        };
+        if let (true, Some(point), Some(comma)) = (is_ambiguous && is_unproven, &point, &comma) {
             return Err(format!(
                 "{} in column {} is {point} with --decimal point, and {comma} with --decimal comma; add one of them",
                 quoted(cell),
@@ -101,9 +106,9 @@ impl Column {
         let is_as_written = self.assumes_point && point.as_deref() == Some(cell);
         let is_guessed = self.borrows_decimal || decimal.is_none();
         let remark = if is_ambiguous && is_guessed && (!is_as_written || self.has_integers) {
-            Some(Remark::Guess("--decimal"))
+            Some(Remark::Rewritten("--decimal"))
         } else {
-            (plain != cell).then_some(Remark::Guess("--text-column"))
+            (plain != cell).then_some(Remark::Rewritten("--text-column"))
         };
         let json = if decimal == Some(Decimal::Comma) { comma } else { point };
         Ok(json.map(|json| Converted { json, remark }))
@@ -113,9 +118,13 @@ impl Column {
         let format = options.date_format.as_ref();
         let date = readings(cell, format).filter(|date| format.is_some() || !date.is_doubtful)?;
         let iso = date.iso(&self.orders).filter(|_| options.converts_dates())?;
-        let flag = if date.is_self_evident() { "--date-format none" } else { "--date-format" };
-        let remark = (iso != cell && format.is_none()).then_some(Remark::Guess(flag));
-        Some(Converted { json: format!("\"{iso}\""), remark })
+        let iso = in_utc(&iso, self.utc).unwrap_or(iso);
+        let flag = match format {
+            Some(_) => (!date.has_century).then_some("--text-column"),
+            None if iso == cell => None,
+            None => Some(if date.is_self_evident() { "--date-format none" } else { "--date-format" }),
+        };
+        Some(Converted { json: format!("\"{iso}\""), remark: flag.map(Remark::Rewritten) })
     }
 
     fn doubt(&self, cell: &str, options: &CsvOptions) -> Option<Doubt> {
@@ -135,25 +144,40 @@ impl Column {
         }
     }
 
+    fn text(&self, cell: &str, form: &Form, conventions: &Conventions<'_>) -> Converted {
+        let string = |text: &str, remark: Option<Remark>| Converted { json: Value::from(text).to_string(), remark };
+        if let Form::Padded(written) = form
+            && !self.is_padded
+        {
+            return string(written, (self.kind != Type::Verbatim).then_some(Remark::Doubt(Doubt::Padded)));
+        }
+        let remark = self.doubt(cell, conventions.options).map(Remark::Doubt);
+        match text_formula(cell) {
+            Some(text) if self.kind != Type::Verbatim && !conventions.is_dump => string(text, remark),
+            // Undoes the protection that CSV output gives to text that resembles a formula.
+            _ if conventions.guards_formulas && cell.contains('\'') => {
+                string(&unguard(cell, char::from(conventions.delimiter)), remark)
+            }
+            _ => string(cell, remark),
+        }
+    }
+
     /// Error: the cell is an ambiguous number.
-    pub(super) fn convert(&self, cell: &str, delimiter: u8, options: &CsvOptions) -> Result<Converted, String> {
+    pub(super) fn convert(&self, cell: &str, form: &Form, conventions: &Conventions<'_>) -> Result<Converted, String> {
+        let options = conventions.options;
+        let is_typed = matches!(self.kind, Type::Boolean | Type::Number | Type::Date | Type::AmbiguousDate);
+        let is_blank_text = cell.is_empty() && matches!(form, Form::Padded(_)) && !is_typed && !self.is_padded;
         let boolean = || boolean(cell).map(Converted::certain);
         let typed = match self.kind {
-            _ if options.is_null(cell) => Some(Converted::certain("null")),
-            Type::Boolean => boolean(),
-            Type::Number => self.number(cell, options)?,
+            _ if is_blank_text => None,
+            _ if conventions.is_null(cell, form, is_typed) => Some(Converted::certain("null")),
+            Type::Boolean => boolean().or_else(|| boolean_letter(cell).map(Converted::certain)),
+            Type::Number if self.is_declared_numeric && is_long_integer(cell) => Some(Converted::certain(cell)),
+            Type::Number => self.number(cell)?,
             Type::Date => self.date(cell, options),
-            Type::Unknown => self.number(cell, options)?.or_else(boolean).or_else(|| self.date(cell, options)),
+            Type::Unknown => self.number(cell)?.or_else(boolean).or_else(|| self.date(cell, options)),
             Type::Text | Type::Mixed | Type::Verbatim | Type::AmbiguousDate => None,
         };
-        Ok(typed.unwrap_or_else(|| {
-            // Undoes the protection that CSV output gives to text that resembles a formula.
-            let text = match text_formula(cell) {
-                _ if options.legacy_types => unguard_start(cell).to_owned(),
-                Some(text) if self.kind != Type::Verbatim => text.to_owned(),
-                _ => unguard(cell, char::from(delimiter)),
-            };
-            Converted { json: Value::from(text).to_string(), remark: self.doubt(cell, options).map(Remark::Doubt) }
-        }))
+        Ok(typed.unwrap_or_else(|| self.text(cell, form, conventions)))
     }
 }

@@ -3,7 +3,8 @@
 use crate::csv::dates::{Order, Readings, readings};
 use crate::csv::numbers::{Decimal, evidence, is_convincing, is_identifier, is_number, number, respelled};
 use crate::csv::options::CsvOptions;
-use crate::csv::rows::Row;
+use crate::csv::rows::{Form, Row};
+use phoenixmldb_xdm::formulas::{guard, unguard};
 use std::borrow::Cow;
 use std::collections::HashSet;
 
@@ -20,7 +21,7 @@ pub(super) enum Type {
     Text,
     /// Text with so many numbers that the user may expect a numeric column.
     Mixed,
-    /// Text on the user's request, about which there is nothing to report.
+    /// Text on the user's request or by its definition, about which there is nothing to report.
     Verbatim,
     Boolean,
     Number,
@@ -31,13 +32,21 @@ pub(super) enum Type {
 
 pub(super) struct Column {
     pub(super) key: String,
-    /// A column without a name is omitted where it is empty, so that trailing delimiters add no keys.
+    /// A column that the header does not name is omitted where it is empty, so that trailing delimiters add no keys.
     pub(super) is_named: bool,
     pub(super) kind: Type,
+    /// Whether it is numeric on request or by its definition, so that a long integer is no identifier.
+    pub(super) is_declared_numeric: bool,
     /// `None` if the first rows do not show it.
     pub(super) decimal: Option<Decimal>,
     /// Whether other columns decided `decimal`.
     pub(super) borrows_decimal: bool,
+    /// Whether that is reason enough to take the other separator for one of thousands.
+    pub(super) may_group: bool,
+    /// Whether whitespace around unquoted values is layout, because the name or every value has it.
+    pub(super) is_padded: bool,
+    /// How UTC is written. `Z` would sort a whole second behind its fractions, so it stays only if all times are alike.
+    pub(super) utc: &'static str,
     /// Whether `1.234` has a decimal point if `decimal` does not say.
     pub(super) assumes_point: bool,
     /// Whether the first rows have integers, beside which `12.500` is more likely to be one too.
@@ -46,8 +55,51 @@ pub(super) struct Column {
     pub(super) orders: Vec<Order>,
 }
 
+/// What the first rows show about the program that wrote a file.
+pub(super) struct Conventions<'a> {
+    pub(super) options: &'a CsvOptions,
+    pub(super) delimiter: u8,
+    pub(super) is_dump: bool,
+    /// The words for null, and the empty one, that occur without quotes. In quotes they are text, as for PostgreSQL.
+    bare_nulls: HashSet<String>,
+    /// Whether it may have put an apostrophe before text that resembles a formula: no such text lacks one.
+    pub(super) guards_formulas: bool,
+}
+
+impl<'a> Conventions<'a> {
+    pub(super) fn of(sample: &[Row], delimiter: u8, is_dump: bool, options: &'a CsvOptions) -> Self {
+        let cells = || sample.iter().flat_map(|row| row.cells.iter().zip(&row.forms));
+        let is_word = |cell: &String| cell.is_empty() || options.null.contains(cell);
+        let bare_nulls =
+            cells().filter(|(cell, form)| **form != Form::Exact && is_word(cell)).map(|(cell, _)| cell.clone());
+        let separator = char::from(delimiter);
+        let is_unguarded =
+            |cell: &str| cell.contains(['=', '+', '-', '@']) && guard(&unguard(cell, separator), separator) != cell;
+        let guards_formulas = !is_dump && !cells().any(|(cell, _)| is_unguarded(cell));
+        Self { options, delimiter, is_dump, bare_nulls: bare_nulls.collect(), guards_formulas }
+    }
+
+    /// Whether a cell has no value. A column of numbers or dates has no empty strings unless the file tells them apart.
+    pub(super) fn is_null(&self, cell: &str, form: &Form, is_typed: bool) -> bool {
+        let is_named = self.options.null.iter().any(|word| word == cell);
+        match form {
+            Form::Null => true,
+            Form::Bare | Form::Padded(_) => cell.is_empty() || is_named,
+            Form::Exact if cell.is_empty() => {
+                is_named || (is_typed && !self.is_dump && !self.bare_nulls.contains(cell))
+            }
+            Form::Exact => is_named && !self.bare_nulls.contains(cell),
+        }
+    }
+}
+
 pub(super) fn boolean(cell: &str) -> Option<&'static str> {
     ["true", "false"].into_iter().find(|word| cell.eq_ignore_ascii_case(word))
+}
+
+/// A Boolean as PostgreSQL writes it.
+pub(super) fn boolean_letter(cell: &str) -> Option<&'static str> {
+    ["true", "false"].into_iter().find(|word| cell == &word[..1])
 }
 
 pub(super) fn is_gap(cell: &str) -> bool {
@@ -66,8 +118,15 @@ fn is_phone_number(cell: &str) -> bool {
 /// The cells of a column that tell its type.
 fn values<'r>(sample: &'r [Row], at: usize, options: &CsvOptions) -> Vec<&'r str> {
     let cells = sample.iter().filter(|row| !row.is_malformed()).filter_map(|row| row.cells.get(at));
-    let cells = cells.map(String::as_str).filter(|cell| !options.is_null(cell));
-    cells.filter(|cell| options.legacy_types || !is_gap(cell)).collect()
+    cells.filter(|cell| !cell.is_empty() && !options.null.contains(cell) && !is_gap(cell)).map(String::as_str).collect()
+}
+
+/// Whether a column has several unquoted values, and whitespace around each of them.
+fn is_aligned(sample: &[Row], at: usize) -> bool {
+    let cells = sample.iter().filter_map(|row| row.cells.get(at).zip(row.forms.get(at)));
+    let mut unquoted =
+        cells.filter(|(cell, form)| matches!(form, Form::Padded(_)) || (**form == Form::Bare && !cell.is_empty()));
+    unquoted.clone().nth(1).is_some() && unquoted.all(|(_, form)| matches!(form, Form::Padded(_)))
 }
 
 /// The value on which all evidence agrees.
@@ -78,10 +137,7 @@ fn unanimous<T: PartialEq>(mut values: impl Iterator<Item = T>) -> Option<T> {
 
 /// The values of a column with their numbers in the plain spelling, if the column shows that they are amounts. On their
 /// own, `+49` may be a calling code and `(1)` a footnote.
-fn plain_numbers<'r>(values: &[&'r str], is_requested: bool, options: &CsvOptions) -> Vec<Cow<'r, str>> {
-    if options.legacy_types {
-        return values.iter().map(|cell| Cow::Borrowed(*cell)).collect();
-    }
+fn plain_numbers<'r>(values: &[&'r str], is_requested: bool) -> Vec<Cow<'r, str>> {
     let plain: Vec<Cow<'r, str>> = values.iter().map(|cell| respelled(cell)).collect();
     let numbers = || plain.iter().filter(|cell| is_number(cell));
     let has_fraction = numbers().any(|cell| cell.contains(['.', ',']));
@@ -109,32 +165,46 @@ struct Profile {
     column: Column,
     /// Whether its numbers are unlikely to be lists or versions.
     is_convincing: bool,
-    dates: Vec<Readings>,
 }
 
-fn profile(key: String, is_named: bool, values: &[&str], options: &CsvOptions) -> Profile {
-    let is_requested = options.number_column.contains(&key);
-    let plain = plain_numbers(values, is_requested, options);
+fn profile(
+    key: String,
+    is_named: bool,
+    declared: Option<Type>,
+    values: &[&str],
+    conventions: &Conventions<'_>,
+) -> Profile {
+    let options = conventions.options;
+    let is_text = options.text_column.iter().any(|name| name == "*" || *name == key);
+    let is_requested = options.number_column.contains(&key) || (declared == Some(Type::Number) && !is_text);
+    let plain = plain_numbers(values, is_requested);
     let is_numeric = |cell: &str| is_number(cell) || options.decimal.and_then(|sign| number(cell, sign)).is_some();
     let numbers: Vec<&str> = plain.iter().map(|cell| &**cell).filter(|cell| is_numeric(cell)).collect();
-    let has_codes =
-        plain.iter().any(|cell| is_identifier(cell) || (!options.legacy_types && text_formula(cell).is_some()));
+    let has_codes = plain.iter().any(|cell| is_identifier(cell) || text_formula(cell).is_some());
     let format = options.date_format.as_ref();
     let dates = values.iter().filter(|_| options.converts_dates()).filter_map(|cell| readings(cell, format));
     let dates: Vec<Readings> = dates.collect();
+    let orders = match format.and_then(|format| format.order) {
+        Some(order) => vec![order],
+        None => Order::ALL.into_iter().filter(|order| dates.iter().all(|date| date.fits(*order))).collect(),
+    };
+    // On its own, f may stand for female.
+    let are_letters =
+        values.iter().all(|cell| boolean_letter(cell).is_some()) && (conventions.is_dump || values.contains(&"t"));
     let kind = if is_requested {
         Type::Number
-    } else if options.text_column.iter().any(|name| name == "*" || *name == key) {
+    } else if is_text || declared == Some(Type::Verbatim) {
         Type::Verbatim
     } else if values.is_empty() {
         Type::Unknown
-    } else if values.iter().all(|cell| boolean(cell).is_some()) {
+    } else if are_letters || values.iter().all(|cell| boolean(cell).is_some()) {
         Type::Boolean
     } else if dates.len() * 2 >= values.len() {
-        Type::Date
+        let is_ambiguous = format.is_none() && dates.iter().any(|date| date.is_doubtful || date.iso(&orders).is_none());
+        if is_ambiguous { Type::AmbiguousDate } else { Type::Date }
     } else if numbers.len() * 2 >= values.len() && !has_codes {
         Type::Number
-    } else if !options.legacy_types && is_mixed(values) {
+    } else if is_mixed(values) {
         Type::Mixed
     } else {
         Type::Text
@@ -144,63 +214,62 @@ fn profile(key: String, is_named: bool, values: &[&str], options: &CsvOptions) -
         values.iter().zip(&plain).filter(|(cell, plain)| cell.matches(',').count() > plain.matches(',').count());
     let decimals = numbers.iter().copied().filter_map(evidence).chain(regrouped.map(|_| Decimal::Point));
     let decimal = unanimous(decimals).filter(|_| kind == Type::Number);
-    let orders = match format.and_then(|format| format.order) {
-        Some(order) => vec![order],
-        None => Order::ALL.into_iter().filter(|order| dates.iter().all(|date| date.fits(*order))).collect(),
+    let are_alike = unanimous(dates.iter().map(Readings::utc_time_bytes)).flatten().is_some();
+    let column = Column {
+        key,
+        is_named,
+        kind,
+        is_declared_numeric: is_requested,
+        decimal,
+        borrows_decimal: false,
+        may_group: false,
+        is_padded: false,
+        utc: if are_alike { "Z" } else { "+00:00" },
+        assumes_point: false,
+        has_integers: numbers.iter().any(|cell| !cell.contains(['.', ','])),
+        orders,
     };
-    let has_integers = numbers.iter().any(|cell| !cell.contains(['.', ',']));
-    let column =
-        Column { key, is_named, kind, decimal, borrows_decimal: false, assumes_point: false, has_integers, orders };
-    Profile { column, is_convincing: is_convincing(&numbers), dates }
+    Profile { column, is_convincing: is_convincing(&numbers) }
+}
+
+/// Whether a delimiter is the one of the locales with this decimal separator.
+fn is_usual(decimal: Decimal, delimiter: u8) -> bool {
+    delimiter == if decimal == Decimal::Comma { b';' } else { b',' }
 }
 
 /// The decimal separator for columns that do not show their own. Numbers that may be lists or versions count only if
 /// the delimiter is the usual one for their separator.
-fn decimal_of_file(profiles: &[Profile], delimiter: u8, options: &CsvOptions) -> Option<Decimal> {
+fn decimal_of_file(profiles: &[Profile], delimiter: u8) -> Option<Decimal> {
     let decimal = unanimous(profiles.iter().filter_map(|profile| profile.column.decimal))?;
-    let is_usual = delimiter == if decimal == Decimal::Comma { b';' } else { b',' };
     let is_proven = profiles.iter().any(|profile| profile.column.decimal.is_some() && profile.is_convincing);
-    (is_usual || is_proven || options.legacy_types).then_some(decimal)
+    (is_usual(decimal, delimiter) || is_proven).then_some(decimal)
 }
 
-/// Lets columns of dates share their order, and marks those that stay ambiguous.
-fn settle_dates(profiles: &mut [Profile]) {
-    let of_dates = profiles.iter().filter(|profile| profile.column.kind == Type::Date);
-    let certain = of_dates.filter(|profile| !profile.dates.iter().any(|date| date.is_doubtful));
-    let of_file = unanimous(certain.filter_map(|profile| unanimous(profile.column.orders.iter().copied())));
-    for Profile { column, dates, .. } in profiles.iter_mut().filter(|profile| profile.column.kind == Type::Date) {
-        if let Some(order) = of_file.filter(|order| column.orders.contains(order)) {
-            column.orders = vec![order];
-        }
-        if dates.iter().any(|date| date.is_doubtful || date.iso(&column.orders).is_none()) {
-            column.kind = Type::AmbiguousDate;
-        }
-    }
+/// What is known about a column before its values are read.
+pub(super) struct Heading {
+    pub(super) key: String,
+    pub(super) is_named: bool,
+    pub(super) is_padded: bool,
+    pub(super) declared: Option<Type>,
 }
 
-/// `names` is the header, and `keys` has a key for every column.
-pub(super) fn infer(
-    names: &[String],
-    keys: Vec<String>,
-    sample: &[Row],
-    delimiter: u8,
-    options: &CsvOptions,
-) -> Vec<Column> {
-    let of_column = |(at, key): (usize, String)| {
-        profile(key, names.get(at).is_some_and(|name| !name.is_empty()), &values(sample, at, options), options)
+pub(super) fn infer(headings: Vec<Heading>, sample: &[Row], conventions: &Conventions<'_>) -> Vec<Column> {
+    let Conventions { options, delimiter, is_dump, .. } = *conventions;
+    let of_column = |(at, Heading { key, is_named, is_padded, declared }): (usize, Heading)| {
+        let mut profile = profile(key, is_named, declared, &values(sample, at, options), conventions);
+        profile.column.is_padded = is_padded || is_aligned(sample, at);
+        profile
     };
-    let mut profiles: Vec<Profile> = keys.into_iter().enumerate().map(of_column).collect();
-    if options.date_format.is_none() {
-        settle_dates(&mut profiles);
-    }
-    let of_file = decimal_of_file(&profiles, delimiter, options);
+    let profiles: Vec<Profile> = headings.into_iter().enumerate().map(of_column).collect();
+    let stated = options.decimal.or(is_dump.then_some(Decimal::Point));
+    let of_file = decimal_of_file(&profiles, delimiter);
     // Locales with a decimal comma do not separate fields with commas. A single column shows no delimiter.
     let has_comma = profiles.iter().any(|profile| profile.column.decimal == Some(Decimal::Comma));
-    let assumes_point =
-        if options.legacy_types { delimiter != b';' } else { delimiter == b',' && profiles.len() > 1 && !has_comma };
+    let assumes_point = delimiter == b',' && profiles.len() > 1 && !has_comma;
     let settled = |Profile { column, .. }: Profile| Column {
-        decimal: options.decimal.or(column.decimal).or(of_file),
-        borrows_decimal: options.decimal.or(column.decimal).is_none() && of_file.is_some(),
+        decimal: stated.or(column.decimal).or(of_file),
+        borrows_decimal: stated.or(column.decimal).is_none() && of_file.is_some(),
+        may_group: of_file.is_some_and(|decimal| is_usual(decimal, delimiter)),
         assumes_point,
         ..column
     };

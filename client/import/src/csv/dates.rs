@@ -1,14 +1,12 @@
 //! Dates and times as spreadsheets and people write them, rewritten in the form that XQuery can cast and sort.
 
 use crate::csv::numbers::narrow;
-use jiff::civil::{Date, Time};
+use jiff::SignedDuration;
+use jiff::civil::{Date, DateTime, Time};
 use std::ops::RangeInclusive;
 
 /// No longer cell is tried as a date, in bytes.
 const DATE_BYTES_MAX: usize = 64;
-
-/// Two-digit years that Excel places in the 20th century, and POSIX in the 21st.
-const DISPUTED_YEARS: RangeInclusive<i16> = 30..=68;
 
 /// In English, German, French, Spanish, Italian, Portuguese and Dutch.
 const MONTHS: [&str; 12] = [
@@ -84,7 +82,8 @@ pub(super) struct Readings {
     dates: [Option<Date>; 3],
     /// Empty, or in the form `T10:30:00Z`.
     time: String,
-    /// The century is disputed, or the cell may be a version or a code, so that only the user can call it a date.
+    pub(super) has_century: bool,
+    /// The century is missing, or the cell may be a version, so that only the user can call it a date.
     pub(super) is_doubtful: bool,
 }
 
@@ -96,6 +95,11 @@ impl Readings {
     /// Whether the cell is the same date under every order, as one with a month name is.
     pub(super) fn is_self_evident(&self) -> bool {
         self.dates.iter().all(|date| *date == self.dates[0])
+    }
+
+    /// The length of the time, if the cell has one that is written as UTC.
+    pub(super) fn utc_time_bytes(&self) -> Option<usize> {
+        self.time.ends_with('Z').then_some(self.time.len())
     }
 
     /// The cell in the form of ISO 8601, if all of these orders that fit it agree.
@@ -235,17 +239,23 @@ pub(super) fn readings(cell: &str, format: Option<&DateFormat>) -> Option<Readin
         _ => return None,
     };
     let has_century = numbers.iter().any(|number| number.len() == 4);
-    let year = dates.iter().flatten().next()?.year();
+    dates.iter().flatten().next()?;
     let is_padded = numbers.iter().all(|number| number.len() > 1);
     let is_dotted = named_month.is_none() && day.contains('.') && !day.contains(' ') && time.is_empty();
-    let is_doubtful = if has_century {
-        is_dotted && numbers[0].len() == 4 && !is_padded
-    } else {
-        // 1.2.26, 10-20-10 and SET-10-12 may be versions or codes.
-        let is_usual = day.contains(['/', ' ']) || (named_month.is_some() && day.starts_with(numbers[0]));
-        DISPUTED_YEARS.contains(&(year % 100)) || (!is_usual && time.is_empty())
-    };
-    Some(Readings { dates, time, is_doubtful })
+    let is_doubtful = !has_century || (is_dotted && numbers[0].len() == 4 && !is_padded);
+    Some(Readings { dates, time, has_century, is_doubtful })
+}
+
+/// A time of [`Readings::iso`] in UTC, written with this `zone`, so that it sorts among those with other offsets. `None`: it
+/// has no offset.
+pub(super) fn in_utc(iso: &str, zone: &str) -> Option<String> {
+    let (local, rest) = iso.split_at_checked("2026-11-25T14:05:06".len())?;
+    let (fraction, offset) = rest.split_at(rest.find(['Z', '+', '-'])?);
+    let number =
+        |digits: std::ops::Range<usize>| offset.get(digits).and_then(|text| text.parse::<i64>().ok()).unwrap_or(0);
+    let minutes = (number(1..3) * 60 + number(4..6)) * if offset.starts_with('-') { -1 } else { 1 };
+    let utc = local.parse::<DateTime>().ok()?.checked_sub(SignedDuration::from_mins(minutes)).ok()?;
+    Some(format!("{utc}{fraction}{zone}"))
 }
 
 #[cfg(test)]
@@ -258,8 +268,8 @@ mod tests {
 
     #[test]
     fn unambiguous_spellings_give_the_same_date() {
-        let cells = "2026-11-25|25/11/2026|11/25/2026|25.11.2026|25. 11. 2026|25-11-2026|2026/11/25|2026.11.25|11/25/26|\
-            25 Nov 2026|25-Nov-26|25NOV2026|November 25th, 2026|Wed, 25 Nov. 2026|25 de noviembre de 2026|2026-Nov-25|\
+        let cells = "2026-11-25|25/11/2026|11/25/2026|25.11.2026|25. 11. 2026|25-11-2026|2026/11/25|2026.11.25|\
+            25 Nov 2026|25NOV2026|November 25th, 2026|Wed, 25 Nov. 2026|25 de noviembre de 2026|2026-Nov-25|\
             2026年11月25日|２０２６／１１／２５";
         for cell in cells.split('|') {
             assert_eq!(iso(cell).as_deref(), Some("2026-11-25"), "{cell}");
@@ -281,7 +291,7 @@ mod tests {
 
     #[test]
     fn doubtful_dates_and_other_text_are_not_converted() {
-        let cells = "03/04/2026|25/11/26|30-Mar-55|1.2.26|10-20-10|SET-10-12|2024.1.2|31/02/2026|20261125|1,2,2026|25 11 2026|Mar 2026|\
+        let cells = "03/04/2026|11/25/26|14-Mar-25|1.2.26|10-20-10|SET-10-12|2024.1.2|31/02/2026|20261125|1,2,2026|25 11 2026|Mar 2026|\
             due 25/11/2026|25/11/2026 25:00|25/11/2026 10:00 CET|10:30|4 jui 2026|555-12-1234|é:1|-25/11/2026";
         for cell in cells.split('|') {
             assert_eq!(iso(cell), None, "{cell}");

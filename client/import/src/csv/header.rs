@@ -1,11 +1,11 @@
-//! Finds the header below any titles, and makes unique keys from it.
+//! Finds the header below any titles, tells it from a row of data, and makes unique keys from it.
 
 use crate::csv::cells::has_unit;
 use crate::csv::columns::{boolean, is_gap};
 use crate::csv::dates::readings;
 use crate::csv::notes::{Notes, Topic};
 use crate::csv::numbers::{is_identifier, is_number, respelled};
-use crate::csv::rows::Row;
+use crate::csv::rows::{Form, Row};
 use crate::limits::CSV_TOP_ROWS_MAX;
 use phoenixmldb_status::format::plural;
 use phoenixmldb_xdm::error::quoted;
@@ -18,11 +18,29 @@ const USUAL_NAMES: [&str; 10] =
 /// Column names that a note lists.
 const NAMES_SHOWN_MAX: usize = 5;
 
-/// Whether a cell is more likely a value than the name of a column.
-fn is_data(cell: &str) -> bool {
+/// The kinds of cells that are more likely values than the names of columns.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Class {
+    Number,
+    Date,
+    Boolean,
+    /// A URL, an e-mail address or a UUID.
+    Address,
+}
+
+fn class(cell: &str) -> Option<Class> {
     let is_address = cell.contains("://") || cell.split_once('@').is_some_and(|(_, host)| host.contains('.'));
-    let is_numeric = is_number(&respelled(cell)) || is_identifier(cell) || has_unit(cell);
-    is_address || is_numeric || boolean(cell).is_some() || readings(cell, None).is_some()
+    if is_address || (cell.contains('-') && uuid::Uuid::try_parse(cell).is_ok()) {
+        Some(Class::Address)
+    } else if is_number(&respelled(cell)) || is_identifier(cell) || has_unit(cell) {
+        Some(Class::Number)
+    } else {
+        boolean(cell).map(|_| Class::Boolean).or_else(|| readings(cell, None).map(|_| Class::Date))
+    }
+}
+
+fn is_data(cell: &str) -> bool {
+    class(cell).is_some()
 }
 
 fn is_year(cell: &str) -> bool {
@@ -95,22 +113,77 @@ fn position(rows: &[Row]) -> usize {
     header
 }
 
-/// Notes the header, unless the rows below it confirm that it is one.
-fn review(header: &Row, below: &[Row], notes: &mut Notes) {
-    let cells = || header.cells.iter().map(String::as_str).enumerate();
-    let is_like_its_column = |(at, cell): (usize, &str)| {
-        let pattern = shape(cell);
-        let is_code = pattern.is_some() && mostly(below, at, |other| shape(other) == pattern);
-        is_data(cell) || is_code || column(below, at).any(|other| other == cell)
-    };
+/// What the cells of a first row say about it, each by the column below it.
+#[derive(Default)]
+struct Votes {
+    /// Words above numbers or dates, and the usual names.
+    names: usize,
+    /// Numbers above numbers, dates above dates, and so on.
+    values: usize,
+    /// Words that occur again, and codes like those below them.
+    resemblances: usize,
+    /// Whether one of the values is none that a column would be named by, as 2026 or 10 may be.
+    has_proof: bool,
+}
+
+fn is_code_like_others(cell: &str, below: &[Row], at: usize) -> bool {
+    let letters = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "");
+    let pattern = shape(cell);
+    // Names such as col1 are numbered too, but in lowercase and with a digit.
+    let is_code = !cell.contains(char::is_lowercase) && cell.matches(|c: char| c.is_ascii_digit()).nth(1).is_some();
+    pattern.is_some()
+        && mostly(below, at, |other| shape(other) == pattern && (is_code || letters(other) == letters(cell)))
+}
+
+fn votes(first: &Row, below: &[Row]) -> Votes {
+    let has_null = first.forms.contains(&Form::Null);
+    let mut votes = Votes { values: usize::from(has_null), has_proof: has_null, ..Votes::default() };
+    let years = first.values().filter(|cell| is_year(cell)).count();
+    for (at, cell) in first.cells.iter().enumerate().filter(|(_, cell)| !cell.is_empty() && !is_gap(cell)) {
+        let mut others = column(below, at);
+        let Some(own) = class(cell) else {
+            votes.names += usize::from(mostly(below, at, is_data));
+            votes.names += usize::from(USUAL_NAMES.iter().any(|name| cell.eq_ignore_ascii_case(name)));
+            votes.resemblances +=
+                usize::from(others.any(|other| other == cell) || is_code_like_others(cell, below, at));
+            continue;
+        };
+        if years > 1 && is_year(cell) && !mostly(below, at, is_year) {
+            votes.names += 1;
+        } else if column(below, at).next().is_none() || mostly(below, at, |other| class(other) == Some(own)) {
+            let counts_rows = cell.parse::<u32>().is_ok_and(|first| {
+                let numbers = others.map(|other| other.parse::<u64>().ok());
+                at == 0 && below.len() > 1 && numbers.eq((u64::from(first) + 1..).take(below.len()).map(Some))
+            });
+            votes.values += 1;
+            votes.has_proof |= !below.is_empty() && (own != Class::Number || cell.contains(['.', ',']) || counts_rows);
+        }
+    }
+    votes
+}
+
+/// Whether the first row is the header. Error: it may as well be data.
+fn is_header(first: &Row, below: &[Row], has_title: bool, is_dump: bool, notes: &mut Notes) -> Result<bool, String> {
+    let Votes { names, values, resemblances, has_proof } = votes(first, below);
+    let (line, names) = (first.line, names + 2 * usize::from(has_title));
+    if names == 0 && values > 0 && (has_proof || is_dump) {
+        let note = format!("line {line} is data, so the columns are named column1, column2 and so on");
+        notes.add(Topic::Header, || format!("{note}; --header-line {line} overrides this"));
+        return Ok(false);
+    }
+    // Unlike CSV, a dump has no header unless one was asked for.
+    if (values > 0 && values >= names) || resemblances > names || (is_dump && names == 0) {
+        let next =
+            format!("add --header-line {line} if it has the column names, or --header-line 0 if the file has none");
+        return Err(format!("line {line} may be data or the header; {next}"));
+    }
     // The index column of a data frame has no name.
-    let lacks_a_name = cells().skip(1).any(|(at, cell)| cell.is_empty() && column(below, at).next().is_some());
-    let is_usual = |cell: &str| USUAL_NAMES.iter().any(|name| cell.eq_ignore_ascii_case(name));
-    let is_evident = names_data(header, below) || header.values().any(is_usual);
-    if !is_evident || lacks_a_name || cells().any(is_like_its_column) {
-        let mut names: Vec<String> = header.values().take(NAMES_SHOWN_MAX).map(quoted).collect();
-        names.extend(header.values().nth(NAMES_SHOWN_MAX).map(|_| "…".to_owned()));
-        let guess = format!("line {} was read as the header, with the names {}", header.line, names.join(", "));
+    let lacks_a_name =
+        first.cells.iter().enumerate().skip(1).any(|(at, cell)| cell.is_empty() && column(below, at).next().is_some());
+    if names == 0 || values + resemblances > 0 || lacks_a_name {
+        let mut names: Vec<String> = first.values().take(NAMES_SHOWN_MAX).map(quoted).collect();
+        names.extend(first.values().nth(NAMES_SHOWN_MAX).map(|_| "…".to_owned()));
+        let guess = format!("line {line} was read as the header, with the names {}", names.join(", "));
         notes.add(Topic::Header, || format!("{guess}; set --header-line if that is wrong, to 0 if there is no header"));
     }
     if let [second, rest @ ..] = below
@@ -120,11 +193,13 @@ fn review(header: &Row, below: &[Row], notes: &mut Notes) {
         let doubt = format!("line {line} looks like names or units, but was read as data");
         notes.add(Topic::SecondHeader, || format!("{doubt}; if it is the header, add --header-line {line}"));
     }
+    Ok(true)
 }
 
-/// Removes any title from the first rows, which must not be empty, so that they begin with the header.
-pub(super) fn skip_title(sample: &mut Vec<Row>, notes: &mut Notes) {
-    let at = position(sample);
+/// Removes any title from the first rows, which must not be empty, and returns whether they then begin with a header.
+/// Error: the file does not show it.
+pub(super) fn find(sample: &mut Vec<Row>, is_dump: bool, notes: &mut Notes) -> Result<bool, String> {
+    let at = if is_dump { 0 } else { position(sample) };
     if at > 0 {
         let title = quoted(sample[0].values().next().unwrap_or_default());
         let more = if at > 1 { format!(" with {}", plural(at - 1, "more row")) } else { String::new() };
@@ -133,10 +208,10 @@ pub(super) fn skip_title(sample: &mut Vec<Row>, notes: &mut Notes) {
         notes.add(Topic::Title, || format!("{note}; --header-line overrides this"));
     }
     sample.drain(..at);
-    let header = &sample[0];
+    let first = &sample[0];
     let below: Vec<Row> =
-        sample[1..].iter().filter(|row| row.cells != header.cells).take(CSV_TOP_ROWS_MAX).cloned().collect();
-    review(header, &below, notes);
+        sample[1..].iter().filter(|row| row.cells != first.cells).take(CSV_TOP_ROWS_MAX).cloned().collect();
+    is_header(first, &below, at > 0, is_dump, notes)
 }
 
 /// A key for each of `width` columns. An empty name becomes `column3`, and a repeated one `name_2`.

@@ -1,11 +1,11 @@
 //! What an import guessed or doubted in one file.
 
+use crate::findings::Note;
 use std::collections::BTreeMap;
 
 /// What a note is about. Only the first note on each topic is kept, so that their number is bounded.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Topic {
-    Encoding,
     Title,
     Header,
     SecondHeader,
@@ -16,7 +16,9 @@ pub(super) enum Topic {
     SpansRows,
     LiteralQuotes,
     ShortRow,
-    /// A value of this column was rewritten on a guess.
+    EmptyRow,
+    EmptyString,
+    /// A value of this column was rewritten.
     Rewritten(usize),
     /// A value of this column is a string, although the user may expect another type.
     Doubt(usize),
@@ -42,11 +44,17 @@ impl Notes {
         *self.counts.entry(topic).or_default() += 1;
     }
 
-    pub(super) fn into_lines(self) -> impl Iterator<Item = String> {
+    pub(super) fn into_lines(self) -> impl Iterator<Item = Note> {
         let Self { texts, counts } = self;
-        texts.into_iter().map(move |(topic, text)| match counts.get(&topic) {
-            Some(count @ 2..) => format!("{text} ({count} such cases)"),
-            _ => text,
+        texts.into_iter().map(move |(topic, text)| Note {
+            text: match counts.get(&topic) {
+                Some(count @ 2..) => format!("{text} ({count} such cases)"),
+                _ => text,
+            },
+            is_warning: matches!(
+                topic,
+                Topic::Title | Topic::Header | Topic::RepeatedHeader | Topic::SpansRows | Topic::EmptyRow
+            ),
         })
     }
 }

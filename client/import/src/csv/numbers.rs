@@ -21,12 +21,14 @@ fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
+pub(super) fn is_long_integer(cell: &str) -> bool {
+    let digits = cell.strip_prefix('-').unwrap_or(cell);
+    digits.len() > INTEGER_DIGITS_MAX && is_digits(digits) && !digits.starts_with('0')
+}
+
 /// Whether a cell consists of digits that a number would not preserve: a postal code, a phone number, a long key.
 pub(super) fn is_identifier(cell: &str) -> bool {
-    let is_long = |digits: &str| is_digits(digits) && digits.len() > INTEGER_DIGITS_MAX;
-    cell.strip_prefix('+').is_some_and(is_digits)
-        || cell.strip_prefix('0').is_some_and(is_digits)
-        || is_long(cell.strip_prefix('-').unwrap_or(cell))
+    cell.strip_prefix(['+', '0']).is_some_and(is_digits) || is_long_integer(cell)
 }
 
 /// The cell as a JSON number, if it is a number with this decimal separator.

@@ -27,8 +27,19 @@ pub struct CsvOptions {
     pub text_column: Vec<String>,
     /// Store the numbers in these columns as numbers, whatever else they contain.
     pub number_column: Vec<String>,
-    /// Convert values as release 0.3.0 did: dates and accounting numbers stay strings.
-    pub legacy_types: bool,
+    /// Whether backslashes are escapes.
+    pub escapes: Option<Escapes>,
+    /// Remove the whitespace around every value.
+    pub trim: bool,
+}
+
+/// What a backslash means.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Escapes {
+    /// It begins an escape, as in the text format of PostgreSQL's `COPY`.
+    Backslash,
+    /// It is an ordinary character.
+    None,
 }
 
 /// The character that encloses values, if there is one.
@@ -36,11 +47,7 @@ pub struct CsvOptions {
 pub struct Quote(pub Option<u8>);
 
 impl CsvOptions {
-    pub(super) fn is_null(&self, cell: &str) -> bool {
-        cell.is_empty() || self.null.iter().any(|word| word == cell)
-    }
-
     pub(super) fn converts_dates(&self) -> bool {
-        !self.legacy_types && self.date_format.as_ref().is_none_or(|format| format.order.is_some())
+        self.date_format.as_ref().is_none_or(|format| format.order.is_some())
     }
 }

@@ -1,6 +1,6 @@
 //! Reads records so that a stray quote costs one row, and not the rows that it would otherwise enclose.
 
-use crate::limits::{CSV_REREAD_BYTES_MIN, CSV_REREAD_FACTOR, CSV_TOP_ROWS_MAX};
+use crate::limits::{CSV_TOP_ROWS_MAX, REREAD_BYTES_MIN, REREAD_FACTOR};
 use phoenixmldb_xdm::csv::{Dialect, Field, Reader, Record};
 use phoenixmldb_xdm::limits::CSV_COLUMNS_MAX;
 use std::collections::VecDeque;
@@ -84,7 +84,7 @@ fn lenient_field(written: &[u8]) -> Field {
         }
         Some(bytes)
     });
-    Field { is_quoted: unquoted.is_some(), bytes: unquoted.unwrap_or_else(|| written.to_vec()) }
+    Field { is_quoted: unquoted.is_some(), bytes: unquoted.unwrap_or_else(|| written.to_vec()), leading_spaces: 0 }
 }
 
 impl<R: BufRead> Records<R> {
@@ -97,6 +97,11 @@ impl<R: BufRead> Records<R> {
             width: None,
             reread_bytes: 0,
         }
+    }
+
+    /// Takes the beginning of the text for that of this line.
+    pub(super) fn start_at(&mut self, line: u64) {
+        self.reader.restart(line);
     }
 
     /// Whether most later lines of the current record have as many fields as a row. A valid record needs more evidence:
@@ -118,7 +123,7 @@ impl<R: BufRead> Records<R> {
         let end = tape.record.iter().position(is_line_end).unwrap_or(tape.record.len());
         let next = end + if tape.record[end..].starts_with(b"\r\n") { 2 } else { 1 };
         let later = tape.record.get(next..).unwrap_or_default();
-        if self.reread_bytes + later.len() > CSV_REREAD_BYTES_MIN + CSV_REREAD_FACTOR * tape.fresh_bytes {
+        if self.reread_bytes + later.len() > REREAD_BYTES_MIN + REREAD_FACTOR * tape.fresh_bytes {
             return false;
         }
         self.reread_bytes += later.len();

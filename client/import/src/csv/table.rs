@@ -1,85 +1,101 @@
 //! Reads one CSV file as JSON objects. The first rows determine the layout and the types; the rest is streamed.
 
 use crate::csv::cells::{Converted, Remark};
-use crate::csv::columns::{Column, Type, infer};
+use crate::csv::columns::{Column, Conventions, Heading, Type, infer};
 use crate::csv::header;
 use crate::csv::notes::{Notes, Topic};
 use crate::csv::numbers::Decimal;
 use crate::csv::options::CsvOptions;
 use crate::csv::records::Quoting;
-use crate::csv::rows::{Row, Rows, evident_encoding};
+use crate::csv::rows::{Form, Row, Rows, normalized};
 use crate::limits::{CSV_SAMPLE_BYTES_MAX, CSV_SAMPLE_ROWS_MAX};
-use crate::utf8::decoded;
+use crate::position::{Origin, Position};
+use crate::record::{Halt, Record, Take};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_xdm::error::quoted;
 use serde_json::Value;
+use std::collections::HashMap;
 use std::io::BufRead;
-use std::ops::ControlFlow;
 
 /// First cells that mark a last row as a summary of the others.
 const TOTALS: [&str; 6] = ["total", "totals", "grand total", "sum", "summe", "gesamt"];
 
-/// Receives the line of a data row, and its JSON object or the reason why there is none.
-pub(super) type Take<'a> = dyn FnMut(u64, Result<String, String>) -> ControlFlow<()> + 'a;
+/// What a file says about a table apart from its rows.
+#[derive(Default)]
+pub(super) struct Known {
+    pub(super) names: Vec<String>,
+    pub(super) types: HashMap<String, Type>,
+    pub(super) lines_before: u64,
+}
 
 struct Table<'a> {
-    /// The cells of the header; empty if the file has none.
+    /// The names of the columns; empty if the file has none.
     names: Vec<String>,
     columns: Vec<Column>,
-    delimiter: u8,
-    options: &'a CsvOptions,
+    /// Each key as JSON, with its colon.
+    written_keys: Vec<String>,
+    conventions: Conventions<'a>,
     notes: &'a mut Notes,
 }
 
 const MALFORMED: &str = "a quoted value is not closed, or has an inner quote that is not doubled; if quotes are \
     ordinary characters in this file, add --quote none";
 
-fn sample(rows: &mut Rows<'_>, header_line: u64) -> Result<Vec<Row>, String> {
+/// The first rows, and the error that has ended them.
+fn sample(rows: &mut Rows<'_>, header_line: u64) -> (Vec<Row>, Option<String>) {
     let mut sample = Vec::new();
     let mut bytes = 0;
-    while sample.len() < CSV_SAMPLE_ROWS_MAX
-        && bytes < CSV_SAMPLE_BYTES_MAX
-        && let Some(row) = rows.read()?
-    {
-        if row.line >= header_line {
-            bytes += row.cells.iter().map(|cell| cell.len() + 1).sum::<usize>();
-            sample.push(row);
+    while sample.len() < CSV_SAMPLE_ROWS_MAX && bytes < CSV_SAMPLE_BYTES_MAX {
+        match rows.read() {
+            Ok(Some(row)) if row.line < header_line => {}
+            Ok(Some(row)) => {
+                bytes += row.cells.iter().map(|cell| cell.len() + 1).sum::<usize>();
+                sample.push(row);
+            }
+            ended => return (sample, ended.err()),
         }
     }
-    Ok(sample)
+    (sample, None)
 }
 
-/// Removes the header, and any title above it, from the first rows. Returns the cells of the header.
-fn take_header(sample: &mut Vec<Row>, options: &CsvOptions, notes: &mut Notes) -> Result<Vec<String>, String> {
+/// Removes the header, and any title above it, from the first rows, and returns it.
+fn take_header(
+    sample: &mut Vec<Row>,
+    is_dump: bool,
+    options: &CsvOptions,
+    notes: &mut Notes,
+) -> Result<Option<Row>, String> {
     match options.header_line {
-        Some(0) => return Ok(Vec::new()),
+        Some(0) => return Ok(None),
         Some(line) if sample.first().is_none_or(|first| first.line != line) => {
             return Err(format!("--header-line: no row begins on line {line}"));
         }
-        Some(_) => {}
-        None if sample.is_empty() => return Ok(Vec::new()),
-        None => header::skip_title(sample, notes),
+        None if sample.is_empty() || !header::find(sample, is_dump, notes)? => return Ok(None),
+        Some(_) | None => {}
     }
     let header = sample.remove(0);
-    if header.is_malformed() { Err(format!("line {}: {MALFORMED}", header.line)) } else { Ok(header.cells) }
+    match header.fault.or(header.is_malformed().then_some(MALFORMED)) {
+        Some(why) => Err(format!("line {}: {why}", header.line)),
+        None => Ok(Some(header)),
+    }
 }
 
 impl Table<'_> {
     /// Errors that concern the whole file, and are found before anything is stored.
-    fn check(&self, sample: &[Row]) -> Result<(), String> {
-        let is_unknown = |name: &&String| self.columns.iter().all(|column| column.key != **name);
-        let as_text = self.options.text_column.iter().filter(|name| *name != "*").find(is_unknown);
-        let as_number = self.options.number_column.iter().find(is_unknown);
+    fn check(&self, sample: &[Row], is_whole_file: bool) -> Result<(), String> {
+        let options = self.conventions.options;
+        let is_unknown = |name: &&String| is_whole_file && self.columns.iter().all(|column| column.key != **name);
+        let as_text = options.text_column.iter().filter(|name| *name != "*").find(is_unknown);
+        let as_number = options.number_column.iter().find(is_unknown);
         for (flag, name) in [("--text-column", as_text), ("--number-column", as_number)] {
             if let Some(name) = name {
                 return Err(format!("{flag}: the file has no column {}", quoted(name)));
             }
         }
         for row in sample.iter().filter(|row| !row.is_malformed()) {
-            for (column, cell) in self.columns.iter().zip(&row.cells).filter(|(column, _)| column.kind == Type::Number)
-            {
-                let converted = column.convert(cell, self.delimiter, self.options);
-                converted.map_err(|why| format!("line {}: {why}", row.line))?;
+            let cells = self.columns.iter().zip(row.cells.iter().zip(&row.forms));
+            for (column, (cell, form)) in cells.filter(|(column, _)| column.kind == Type::Number) {
+                column.convert(cell, form, &self.conventions).map_err(|why| format!("line {}: {why}", row.line))?;
             }
         }
         Ok(())
@@ -96,7 +112,8 @@ impl Table<'_> {
 
     /// Error: the row does not fit the table.
     fn check_layout(&mut self, row: &Row) -> Result<(), String> {
-        let Row { line, last_line, .. } = *row;
+        let Row { line, last_line, fault, .. } = *row;
+        fault.map_or(Ok(()), Err)?;
         match row.quoting {
             Quoting::Valid => {}
             Quoting::Malformed => return Err(MALFORMED.to_owned()),
@@ -125,13 +142,19 @@ impl Table<'_> {
     fn object(&mut self, row: &Row) -> Result<String, String> {
         self.check_layout(row)?;
         let line = row.line;
-        let mut members = Vec::new();
+        let mut object = String::from('{');
         for (at, column) in self.columns.iter().enumerate() {
-            let cell = row.cells.get(at).map_or("", String::as_str);
-            if cell.is_empty() && !column.is_named {
+            let (cell, form) = (row.cells.get(at).map_or("", String::as_str), row.forms.get(at).unwrap_or(&Form::Bare));
+            if cell.is_empty() && !column.is_named && !self.names.is_empty() {
                 continue;
             }
-            let Converted { json, remark } = column.convert(cell, self.delimiter, self.options)?;
+            let Converted { json, remark } = column.convert(cell, form, &self.conventions)?;
+            if json == "\"\"" && !self.conventions.is_dump && row.forms.iter().all(|form| *form == Form::Exact) {
+                let note = || {
+                    format!("line {line} has a quoted empty value, which is an empty string; --null '' makes it null")
+                };
+                self.notes.add(Topic::EmptyString, note);
+            }
             let key = &column.key;
             if !column.is_named && !self.names.is_empty() {
                 let note = || format!("column {} has no name, and is stored as {}", at + 1, quoted(key));
@@ -143,7 +166,7 @@ impl Table<'_> {
                     let (what, next) = doubt.explanation();
                     format!("{} is {what}; such values are stored as strings{next}", value())
                 }),
-                Some(Remark::Guess(flag)) => {
+                Some(Remark::Rewritten(flag)) => {
                     self.notes
                         .add(Topic::Rewritten(at), || format!("{} was read as {json}; {flag} overrides this", value()));
                 }
@@ -154,84 +177,106 @@ impl Table<'_> {
                 let note = || format!("numbers have a decimal comma: {} on line {line} is {json}", quoted(cell));
                 self.notes.add(Topic::Decimal, note);
             }
-            members.push(format!("{}:{json}", Value::from(key.as_str())));
+            object.extend([if object.len() > 1 { "," } else { "" }, &self.written_keys[at], &json]);
         }
-        Ok(format!("{{{}}}", members.join(",")))
+        Ok(object + "}")
+    }
+
+    fn note_empty_rows(&mut self, count: u64, place: impl Fn() -> String) {
+        (0..count).for_each(|_| {
+            self.notes.count(Topic::EmptyRow, || format!("a row without a value was skipped {}", place()))
+        });
+    }
+
+    /// Notes what is remarkable about the end of the file. `last` is its last row of data.
+    fn note_end(&mut self, rows: &Rows<'_>, last: Option<&Row>) {
+        if let Some(first) = rows.footer.front() {
+            let skipped = plural(rows.footer.len(), "row");
+            self.notes.add(Topic::Footer, || format!("skipped {skipped} at the end, from line {}", first.line));
+        }
+        self.note_empty_rows(if self.columns.len() == 1 { rows.last_blank_lines } else { 0 }, || {
+            "at the end".to_owned()
+        });
+        let is_total = |cell: &str| TOTALS.iter().any(|word| cell.trim_end_matches(':').eq_ignore_ascii_case(word));
+        match last {
+            _ if rows.is_dump() => {}
+            None => self.notes.add(Topic::NoRows, || "the file has no data rows".to_owned()),
+            Some(row) if row.values().next().is_some_and(is_total) => self.notes.add(Topic::Total, || {
+                let next = format!("--skip-footer {} skips it", rows.footer.len() + 1);
+                format!("line {} looks like a row of totals, but was read as data; {next}", row.line)
+            }),
+            Some(_) => {}
+        }
     }
 }
 
-fn stream(
-    rows: &mut Rows<'_>,
+fn headings(names: &[String], header: Option<&Row>, width: usize, types: &HashMap<String, Type>) -> Vec<Heading> {
+    let heading = |(at, key): (usize, String)| Heading {
+        is_named: names.get(at).is_some_and(|name| !name.is_empty()),
+        is_padded: matches!(header.and_then(|header| header.forms.get(at)), Some(Form::Padded(_))),
+        declared: types.get(&key).copied(),
+        key,
+    };
+    header::keys(names, width).into_iter().enumerate().map(heading).collect()
+}
+
+/// Gives each data row of a table to `take`.
+pub(super) fn objects(
+    text: &mut dyn BufRead,
     options: &CsvOptions,
+    known: Known,
     notes: &mut Notes,
     take: &mut Take<'_>,
-) -> Result<ControlFlow<()>, String> {
-    let mut sample = sample(rows, options.header_line.unwrap_or(0))?;
-    let names = take_header(&mut sample, options, notes)?;
-    let width =
-        if names.is_empty() { sample.iter().map(|row| row.cells.len()).max().unwrap_or(0) } else { names.len() };
+) -> Result<(), Halt> {
+    let Known { names, types, lines_before } = known;
+    // Unlike a file, one table of several is not all that a fault leaves unread.
+    let halt = |why| {
+        if lines_before == 0 { Halt::Rejected(why) } else { Halt::Stopped(Position::of_line(lines_before + 1), why) }
+    };
+    let mut rows = Rows::open(text, options, lines_before).map_err(halt)?;
+    let (mut sample, failure) = sample(&mut rows, options.header_line.unwrap_or(0));
+    let header =
+        take_header(&mut sample, rows.is_dump(), options, notes).map_err(|why| halt(failure.clone().unwrap_or(why)))?;
+    if let Some(why) = failure.as_ref().filter(|_| sample.is_empty()) {
+        return Err(halt(why.clone()));
+    }
+    let names =
+        header.as_ref().map_or(names, |header| header.cells.iter().map(|name| normalized(name.trim())).collect());
     // Files that were concatenated repeat their header.
-    let is_header = |row: &Row| names.len() > 1 && row.cells == names;
+    let is_header = |row: &Row| names.len() > 1 && header.as_ref().is_some_and(|header| row.cells == header.cells);
     let repeats = |line: u64| format!("line {line} repeats the header; such lines were skipped");
     for row in sample.extract_if(.., |row| is_header(row)) {
         notes.count(Topic::RepeatedHeader, || repeats(row.line));
     }
-    let columns = infer(&names, header::keys(&names, width), &sample, rows.delimiter, options);
-    let mut table = Table { names: names.clone(), columns, delimiter: rows.delimiter, options, notes };
-    table.check(&sample)?;
+    let width =
+        if names.is_empty() { sample.iter().map(|row| row.cells.len()).max().unwrap_or(0) } else { names.len() };
+    let conventions = Conventions::of(&sample, rows.delimiter, rows.is_dump(), options);
+    let columns = infer(headings(&names, header.as_ref(), width, &types), &sample, &conventions);
+    let written_keys = columns.iter().map(|column| format!("{}:", Value::from(column.key.as_str()))).collect();
+    let mut table = Table { names: names.clone(), columns, written_keys, conventions, notes };
+    table.check(&sample, lines_before == 0).map_err(halt)?;
     table.note_repeated_names();
     let mut last: Option<Row> = None;
-    for row in sample.into_iter().map(Ok).chain(std::iter::from_fn(|| rows.read().transpose())) {
-        let read = last.as_ref().map_or(0, |row| row.last_line);
-        let row = row.map_err(|why| format!("{why}; the rest of the file, after line {read}, was not stored"))?;
+    for row in sample.into_iter().map(Ok).chain(failure.map(Err)).chain(std::iter::from_fn(|| rows.read().transpose()))
+    {
+        let row =
+            row.map_err(|why| Halt::Stopped(Position::of_line(last.as_ref().map_or(0, |row| row.last_line) + 1), why))?;
         if is_header(&row) {
             table.notes.count(Topic::RepeatedHeader, || repeats(row.line));
             continue;
         }
-        let object = table.object(&row).map_err(|why| match row.last_line > row.line {
+        // An empty line is a row only if the table has one column.
+        if width > 1 && row.cells == [""] {
+            continue;
+        }
+        table.note_empty_rows(row.empty_rows, || format!("before line {}", row.line));
+        let text = table.object(&row).map(String::into_bytes).map_err(|why| match row.last_line > row.line {
             true => format!("lines {} to {} were read as one row: {why}", row.line, row.last_line),
             false => why,
         });
-        if take(row.line, object).is_break() {
-            return Ok(ControlFlow::Break(()));
-        }
+        take(Record { origin: Origin::at(Position::of_line(row.line)), text })?;
         last = Some(row);
     }
-    if let Some(first) = rows.footer.front() {
-        let skipped = plural(rows.footer.len(), "row");
-        notes.add(Topic::Footer, || format!("skipped {skipped} at the end, from line {}", first.line));
-    }
-    let is_total = |cell: &str| TOTALS.iter().any(|word| cell.trim_end_matches(':').eq_ignore_ascii_case(word));
-    match last {
-        None => notes.add(Topic::NoRows, || "the file has no data rows".to_owned()),
-        Some(row) if row.values().next().is_some_and(is_total) => notes.add(Topic::Total, || {
-            let next = format!("--skip-footer {} skips it", rows.footer.len() + 1);
-            format!("line {} looks like a row of totals, but was read as data; {next}", row.line)
-        }),
-        Some(_) => {}
-    }
-    Ok(ControlFlow::Continue(()))
-}
-
-/// Gives each data row to `take`. Error: the file, or the rest of it, cannot be read as CSV.
-pub(super) fn objects(
-    file: &mut dyn BufRead,
-    options: &CsvOptions,
-    notes: &mut Notes,
-    take: &mut Take<'_>,
-) -> Result<ControlFlow<()>, String> {
-    let encoding = options.encoding.or(evident_encoding(file.fill_buf().map_err(|error| error.to_string())?));
-    let mut read = |text: &mut dyn BufRead| -> Result<ControlFlow<()>, String> {
-        let mut rows = Rows::open(text, options)?;
-        let ended = stream(&mut rows, options, notes, take);
-        if let Some(line) = rows.legacy_line {
-            let note = format!("line {line} is not UTF-8, and was read as Windows-1252; --encoding overrides this");
-            notes.add(Topic::Encoding, || note);
-        }
-        ended
-    };
-    match encoding {
-        Some(encoding) => read(&mut decoded(file, encoding)),
-        None => read(file),
-    }
+    table.note_end(&rows, last.as_ref());
+    Ok(())
 }

@@ -51,12 +51,6 @@ fn parts(declaration: &[u8]) -> Vec<&[u8]> {
     parts
 }
 
-/// Whether an attribute of this name holds for the elements below, too: namespaces, language, base URI and white space.
-#[must_use]
-pub(crate) fn is_inherited(attribute: &[u8]) -> bool {
-    matches!(attribute, b"xmlns" | b"xml:lang" | b"xml:base" | b"xml:space") || attribute.starts_with(b"xmlns:")
-}
-
 fn unquoted(part: &[u8]) -> Option<&[u8]> {
     matches!(part, [b'"' | b'\'', .., _]).then(|| &part[1..part.len() - 1])
 }
@@ -155,25 +149,6 @@ impl Doctype {
         self.declarations.push(declaration.to_vec());
     }
 
-    /// Attributes that an element has by default and the elements below inherit, with their values.
-    #[must_use]
-    pub(crate) fn inherited(&self, element: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let mut found: Vec<(Vec<u8>, Vec<u8>)> = Vec::new();
-        for place in self.attributes.get(element).into_iter().flatten() {
-            let parts = parts(&self.declarations[*place]);
-            for (at, name) in parts.iter().enumerate().filter(|(_, part)| is_inherited(part)) {
-                let value = match parts[at + 1..] {
-                    [_, b"#FIXED", value, ..] | [_, value, ..] => unquoted(value),
-                    _ => None,
-                };
-                if let Some(value) = value.filter(|_| found.iter().all(|(known, _)| known != name)) {
-                    found.push((name.to_vec(), value.to_vec()));
-                }
-            }
-        }
-        found
-    }
-
     /// The document type for a part of the file; empty if it needs none.
     #[must_use]
     pub(crate) fn of(&self, part: &[u8]) -> Vec<u8> {
@@ -252,13 +227,10 @@ mod tests {
     }
 
     #[test]
-    fn pictures_and_default_namespaces_stay() {
+    fn pictures_stay() {
         let doctype = "<!DOCTYPE a [<!NOTATION gif SYSTEM 'g'><!NOTATION png SYSTEM 'p'><!ENTITY logo SYSTEM 'l.gif' \
                        NDATA gif><!ATTLIST a xmlns CDATA #FIXED 'urn:a' xmlns:p CDATA 'urn:p' k CDATA 'xmlns'>]>";
         let expected = "<!DOCTYPE i [<!NOTATION gif SYSTEM 'g'><!ENTITY logo SYSTEM 'l.gif' NDATA gif>]>";
         assert_eq!(of(doctype, "<i of='logo'/>"), expected);
-        let inherited = Doctype::new(doctype.as_bytes()).inherited(b"a");
-        let pair = |name: &[u8], uri: &[u8]| (name.to_vec(), uri.to_vec());
-        assert_eq!(inherited, [pair(b"xmlns", b"urn:a"), pair(b"xmlns:p", b"urn:p")]);
     }
 }

@@ -5,22 +5,15 @@
 //! |---|---|
 //! | [`path`] | which elements are documents |
 //! | [`xml`], [`json`] | read a file, and give out its documents |
-//! | [`prolog`], [`doctype`] | what stands before the root element of XML, and what each document needs of it |
-//! | [`markup_end`] | where a comment, an instruction or a declaration ends |
+//! | [`element_end`] | where an element ends, even if it is broken |
+//! | [`prolog`], [`doctype`], [`inherited`] | what each XML document needs of the file around it |
+//! | [`markup_end`] | where a declaration ends |
 
 pub(crate) mod doctype;
+pub(crate) mod element_end;
+pub(crate) mod inherited;
 pub(crate) mod json;
 pub(crate) mod markup_end;
 pub(crate) mod path;
 pub(crate) mod prolog;
 pub(crate) mod xml;
-
-use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use std::ops::ControlFlow;
-
-/// Receives a document, or the reason why there is none.
-pub(crate) type Take<'a> = dyn FnMut(Result<Vec<u8>, String>) -> ControlFlow<()> + 'a;
-
-fn too_long() -> String {
-    format!("it is longer than {DOCUMENT_BYTES_MAX} bytes")
-}

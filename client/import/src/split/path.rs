@@ -2,6 +2,7 @@
 //! the items of an array, `/map/orders/_` for those of a member.
 
 use phoenixmldb_xdm::json::key_of;
+use phoenixmldb_xdm::limits::XML_DEPTH_MAX;
 use std::str::FromStr;
 
 /// A path from the root. `name` and `*:name` stand for elements of any namespace, `Q{uri}name` for those of one,
@@ -36,6 +37,9 @@ impl FromStr for SplitPath {
                             do, such as _x0040_graph for @graph and a_x0020_b for \"a b\"");
             }
             steps.push(Step { namespace, name: name.to_owned() });
+            if steps.len() > XML_DEPTH_MAX {
+                return Err("the path has more steps than a document can have levels");
+            }
             rest = behind;
         }
         Ok(Self(steps))
@@ -43,6 +47,11 @@ impl FromStr for SplitPath {
 }
 
 impl SplitPath {
+    /// The name in the last step.
+    pub(crate) fn last_name(&self) -> &str {
+        self.0.last().map_or("", |step| &step.name)
+    }
+
     /// The path in a form that parses to an equal one.
     #[must_use]
     pub fn text(&self) -> String {
@@ -98,10 +107,10 @@ impl<'a> Walk<'a> {
         self.on_path = self.on_path.min(self.depth);
     }
 
-    /// How many elements are open.
+    /// Whether all open elements are on the path.
     #[must_use]
-    pub(crate) fn depth(&self) -> usize {
-        self.depth
+    pub(crate) fn is_on_path(&self) -> bool {
+        self.depth == self.on_path
     }
 }
 

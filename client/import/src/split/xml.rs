@@ -1,277 +1,179 @@
 //! Splits XML. Each document begins with what it needs of the file around it: the encoding, the declarations of its
-//! entities and attributes, and what its root element inherits: namespaces, language, base URI and white space.
+//! entities and attributes, and what its root element inherits.
 
-use crate::limits::OPEN_ELEMENTS_BYTES_MAX;
-use crate::split::doctype::is_inherited;
+use crate::neighbors::Neighbors;
+use crate::position::{Origin, Position};
+use crate::record::{Halt, Record, Take};
+use crate::scanner::{Scanner, too_long};
+use crate::split::doctype::name;
+use crate::split::element_end::{ElementEnds, Ending, Markup, markup};
+use crate::split::inherited::Scope;
 use crate::split::path::{SplitPath, Walk};
 use crate::split::prolog::Prolog;
-use crate::split::{Take, too_long};
-use oxiri::{Iri, IriRef};
-use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_xdm::{ParseOptions, parse_xml};
-use quick_xml::events::{BytesStart, Event};
-use std::io::{BufRead, Cursor, Error, Read, Result};
-use std::ops::ControlFlow;
 
-/// Refuses to read more than a document's length at once: the parser keeps a text or a tag in memory as a whole.
-struct Bounded<'a> {
-    from: &'a mut dyn BufRead,
-    left: usize,
+/// Reads one root element.
+struct Splitter<'s, 'a> {
+    scanner: &'s mut Scanner<'a>,
+    prolog: &'s Prolog<'s>,
+    walk: Walk<'s>,
+    /// The names of the open elements, all of which are on the path.
+    open: Vec<Vec<u8>>,
+    scope: Scope,
+    ends: &'s mut ElementEnds,
 }
 
-impl Read for Bounded<'_> {
-    fn read(&mut self, into: &mut [u8]) -> Result<usize> {
-        let bytes = self.fill_buf()?;
-        let count = bytes.len().min(into.len());
-        into[..count].copy_from_slice(&bytes[..count]);
-        self.consume(count);
-        Ok(count)
-    }
+fn shown(name: &[u8]) -> String {
+    phoenixmldb_xdm::error::quoted(&String::from_utf8_lossy(name))
 }
 
-impl BufRead for Bounded<'_> {
-    fn fill_buf(&mut self) -> Result<&[u8]> {
-        if self.left == 0 { Err(Error::other(too_long())) } else { self.from.fill_buf() }
-    }
-
-    fn consume(&mut self, count: usize) {
-        self.left = self.left.saturating_sub(count);
-        self.from.consume(count);
-    }
-}
-
-/// An attribute that holds for the elements below, too: how deep its element is, and how it is written.
-struct Inherited {
-    depth: usize,
-    name: Vec<u8>,
-    value: Vec<u8>,
-}
-
-const BASE: &[u8] = b"xml:base";
-
-/// A base URI, seen from outside of the elements around it. `None`: it is the same there.
-fn absolute_base(around: &[Inherited], own: &[u8]) -> Option<Vec<u8>> {
-    let outer = around.iter().rev().find(|outer| outer.name == BASE)?;
-    let (outer, own) = (std::str::from_utf8(&outer.value).ok()?, std::str::from_utf8(own).ok()?);
-    let resolved = Iri::parse(outer).ok()?.resolve(&IriRef::parse(own).ok()?).ok()?.into_inner();
-    (resolved != own).then(|| resolved.into_bytes())
-}
-
-/// What the elements below inherit of the element's own attributes, and of those that the document type gives it.
-fn inherited(prolog: &Prolog, tag: &BytesStart<'_>, depth: usize) -> (Vec<Inherited>, Vec<Inherited>) {
-    let mut attributes = tag.attributes();
-    let inherited = attributes.with_checks(false).flatten().filter(|found| is_inherited(found.key.as_ref()));
-    let own: Vec<Inherited> = inherited
-        .map(|found| Inherited { depth, name: found.key.as_ref().to_vec(), value: found.value.into_owned() })
-        .collect();
-    let mut by_default =
-        prolog.doctype.as_ref().map_or_else(Vec::new, |doctype| doctype.inherited(tag.name().as_ref()));
-    by_default.retain(|(name, _)| own.iter().all(|own| own.name != *name));
-    (own, by_default.into_iter().map(|(name, value)| Inherited { depth, name, value }).collect())
-}
-
-/// The attributes of a tag as they are written, with a base URI that does not need the elements around it.
-fn attributes(tag: &BytesStart<'_>, around: &[Inherited]) -> Vec<u8> {
-    let text: &[u8] = &tag[tag.name().as_ref().len()..];
-    let mut all = tag.attributes();
-    let base = all.with_checks(false).flatten().find(|found| found.key.as_ref() == BASE);
-    let changed = base.and_then(|found| Some((absolute_base(around, &found.value)?, found.value)));
-    let Some((base, value)) = changed else { return text.to_vec() };
-    let from = value.as_ptr().addr().wrapping_sub(text.as_ptr().addr());
-    match (text.get(..from), text.get(from.saturating_add(value.len())..)) {
-        (Some(before), Some(behind)) => [before, &base, behind].concat(),
-        _ => text.to_vec(),
-    }
-}
-
-/// Begins a document with the tag of its root element, without the last bracket.
-fn begin(prolog: &Prolog, tag: &BytesStart<'_>, around: &[Inherited]) -> Vec<u8> {
-    let mut text = [b"<", tag.name().as_ref()].concat();
-    let (own, by_default) = inherited(prolog, tag, 0);
-    let mut known: Vec<&[u8]> = own.iter().chain(&by_default).map(|own| own.name.as_slice()).collect();
-    for outer in around.iter().rev() {
-        if !known.contains(&outer.name.as_slice()) {
-            known.push(&outer.name);
-            let quote: &[u8] = if outer.value.contains(&b'"') { b"'" } else { b"\"" };
-            text.extend([b" ", outer.name.as_slice(), b"=", quote, &outer.value, quote].concat());
-        }
-    }
-    text.extend(attributes(tag, around));
-    text
-}
-
-/// Puts what a document needs of the file before its text. Error: it is too long.
-fn end(prolog: &Prolog, text: &[u8]) -> std::result::Result<Vec<u8>, String> {
-    let doctype = prolog.doctype.as_ref().map_or_else(Vec::new, |doctype| doctype.of(text));
-    let whole = [&prolog.declaration, &doctype, text].concat();
-    if whole.len() <= DOCUMENT_BYTES_MAX { Ok(whole) } else { Err(too_long()) }
-}
-
-/// Whether an element is in a namespace. The full parser reads its tag, because a declaration may use entities. A
-/// malformed tag counts as a match, so that its document is reported rather than skipped.
-fn is_in_namespace(prolog: &Prolog, tag: &BytesStart<'_>, around: &[Inherited], uri: &str) -> bool {
-    let text = end(prolog, &[begin(prolog, tag, around), b"/>".to_vec()].concat());
+/// Whether the element with this start tag is in a namespace. The full parser reads the tag, because a declaration may
+/// use entities. A malformed tag counts as a match, so that its document is reported rather than skipped.
+fn is_in_namespace(prolog: &Prolog<'_>, scope: &Scope, tag: &[u8], uri: &str) -> bool {
+    let content = tag.strip_suffix(b"/>").or_else(|| tag.strip_suffix(b">")).unwrap_or(tag);
+    let empty = [content, b"/>"].concat();
+    let element = scope.complete(prolog, &empty, empty.len());
+    let text = prolog.document(&element, Origin::at(Position::START)).text;
     let tree = text.ok().and_then(|text| parse_xml(&text, &ParseOptions::default()).ok());
     // The element is the only child of the document node.
     tree.is_none_or(|tree| tree.names().get(tree.name_id(1)).is_some_and(|name| name.uri.as_str() == uri))
 }
 
-/// An event as it stands in the file.
-fn written(event: &Event<'_>) -> Vec<u8> {
-    let around: (&[u8], &[u8]) = match event {
-        Event::Start(_) => (b"<", b">"),
-        Event::End(_) => (b"</", b">"),
-        Event::Empty(_) => (b"<", b"/>"),
-        Event::Text(_) => (b"", b""),
-        Event::CData(_) => (b"<![CDATA[", b"]]>"),
-        Event::Comment(_) => (b"<!--", b"-->"),
-        Event::PI(_) => (b"<?", b"?>"),
-        Event::GeneralRef(_) => (b"&", b";"),
-        Event::Decl(_) | Event::DocType(_) | Event::Eof => return Vec::new(),
-    };
-    [around.0, &**event, around.1].concat()
+impl Splitter<'_, '_> {
+    /// Continues behind the start tag that is the scanner's current record.
+    fn element(&mut self, name: &[u8], start: Position, is_empty: bool, take: &mut Take<'_>) -> Result<(), Halt> {
+        let Self { scanner, prolog, walk, open, scope, ends } = self;
+        let tag = scanner.text().ok_or_else(|| scanner.stop(&format!("the tag there is invalid: {}", too_long())))?;
+        let tag_bytes = tag.len();
+        let is_record = walk.open(&prolog.decoded(name), |uri| is_in_namespace(prolog, scope, tag, uri));
+        if !is_record && !is_empty && walk.is_on_path() {
+            scope.open(prolog, tag);
+            open.push(name.to_vec());
+            return Ok(());
+        }
+        walk.close();
+        let ending = if is_empty { Ending::Closed } else { ends.skip(scanner, name, start, open, is_record) };
+        match (ending, scanner.text()) {
+            (Ending::Open, _) => {
+                Err(scanner.stop(&format!("the element {} that begins there is not closed", shown(name))))
+            }
+            (Ending::Unclosed, _) => {
+                take(scanner.rejection(&format!("it is not well-formed XML: {} is not closed", shown(name))))
+            }
+            (Ending::Closed, _) if !is_record => Ok(()),
+            (Ending::Closed, None) => take(scanner.record()),
+            (Ending::Closed, Some(text)) => {
+                let element = scope.complete(prolog, text, tag_bytes);
+                take(prolog.document(&element, Origin { start, added_bytes: element.len().saturating_sub(text.len()) }))
+            }
+        }
+    }
+
+    fn end_tag(&mut self, name: &[u8], take: &mut Take<'_>) -> Result<(), Halt> {
+        let Some(depth) = self.open.iter().rposition(|open| open == name) else {
+            return take(self.scanner.rejection(&format!("the end tag of {} has no start tag", shown(name))));
+        };
+        for _ in self.open.drain(depth..) {
+            self.walk.close();
+            self.scope.close();
+        }
+        Ok(())
+    }
+
+    /// Reports a reference to an entity whose text could hold records.
+    fn reference(&mut self, start: Position, take: &mut Take<'_>) -> Result<(), Halt> {
+        self.scanner.advance();
+        self.scanner.skip(|byte| !name(&[byte]).is_empty());
+        let entity = self.prolog.decoded(self.scanner.text().and_then(|text| text.get(1..)).unwrap_or_default());
+        if !self.prolog.may_have_elements(&entity) {
+            return Ok(());
+        }
+        let why =
+            format!("the entity &{entity}; stands between records, and is not split; expand it with xmllint --noent");
+        take(Record { origin: Origin::at(start), text: Err(why) })
+    }
+
+    fn split(&mut self, take: &mut Take<'_>) -> Result<(), Halt> {
+        let mut name = Vec::new();
+        loop {
+            let next = self.scanner.find(|bytes| memchr::memchr2(b'<', b'&', bytes));
+            let start = self.scanner.begin();
+            match next {
+                None => {
+                    let innermost = shown(self.open.last().map_or(&[][..], Vec::as_slice));
+                    return Err(self.scanner.stop(&format!("the file is truncated: {innermost} is not closed")));
+                }
+                Some(b'&') => self.reference(start, take)?,
+                Some(_) => match markup(self.scanner, &mut name) {
+                    tag @ (Markup::StartTag | Markup::EmptyTag) => {
+                        self.element(&name, start, tag == Markup::EmptyTag, take)?;
+                    }
+                    Markup::EndTag => self.end_tag(&name, take)?,
+                    Markup::Unclosed => {
+                        take(self.scanner.rejection("a comment, section or instruction is not closed"))?
+                    }
+                    Markup::Endless => return Err(self.scanner.stop("the markup that begins there is not closed")),
+                    Markup::Declaration | Markup::Other => {}
+                },
+            }
+            if self.open.is_empty() {
+                return Ok(());
+            }
+        }
+    }
 }
 
-/// Gives the elements at the path to `take`. `is_decoded`: the text was in UTF-16, and is in UTF-8 now.
-pub(crate) fn documents(
-    from: &mut dyn BufRead,
+/// Gives the elements at the path to `take`. `is_decoded`: the text is in UTF-8, whatever it declares.
+pub(crate) fn records(
+    scanner: &mut Scanner<'_>,
     is_decoded: bool,
     path: &SplitPath,
+    neighbors: &Neighbors,
     take: &mut Take<'_>,
-) -> ControlFlow<()> {
-    let (mut prolog, mut position) = (Prolog::default(), 0_u64);
+) -> Result<(), Halt> {
+    let mut prolog = Prolog::new(neighbors);
+    let mut ends = ElementEnds::new(path.last_name());
     // A file may hold several concatenated documents, each with its own encoding and entities.
-    loop {
-        let mut bounded = Bounded { from: &mut *from, left: DOCUMENT_BYTES_MAX };
-        let (next, root, before) = match Prolog::read(&mut bounded, is_decoded) {
-            Ok(read) => read,
-            Err(why) => return take(Err(why)),
-        };
-        if root.is_empty() {
-            return ControlFlow::Continue(());
-        }
-        // Logs have one prolog for many root elements.
-        if next.is_declared {
-            prolog = next;
-        }
-        let mut text = Cursor::new(root).chain(&mut *from);
-        match split_root(&mut text, &prolog, position + before, path, take)? {
-            Some(behind) => position = behind,
-            None => return ControlFlow::Continue(()),
-        }
+    while prolog.read(scanner, is_decoded)? {
+        let (walk, scope) = (Walk::new(path), Scope::default());
+        Splitter { scanner, prolog: &prolog, walk, open: Vec::new(), scope, ends: &mut ends }.split(take)?;
     }
-}
-
-/// Splits one root element, which `before` bytes of the file precede. Continues with the position behind the element, or
-/// with `None` if the file cannot be read any further.
-fn split_root(
-    from: &mut dyn BufRead,
-    prolog: &Prolog,
-    before: u64,
-    path: &SplitPath,
-    take: &mut Take<'_>,
-) -> ControlFlow<(), Option<u64>> {
-    let mut reader = quick_xml::Reader::from_reader(Bounded { from, left: 0 });
-    // A bare & is a fault of its document, and not of the whole file.
-    reader.config_mut().allow_dangling_amp = true;
-    let (mut around, mut walk) = (Vec::<Inherited>::new(), Walk::new(path));
-    let mut buffer = Vec::new();
-    // For each open element, the memory that it and its ancestors take here and in the parser.
-    let mut open_bytes = Vec::<usize>::new();
-    // The document that is being copied, and how deep its root element is.
-    let mut copy: Option<(Vec<u8>, usize)> = None;
-    loop {
-        buffer.clear();
-        reader.get_mut().left = DOCUMENT_BYTES_MAX;
-        let event = match reader.read_event_into(&mut buffer) {
-            Ok(event) => event,
-            Err(error) => {
-                take(Err(format!("{error}, at byte {}", before + reader.error_position())))?;
-                return ControlFlow::Continue(None);
-            }
-        };
-        let depth = walk.depth();
-        let begins = match &event {
-            Event::Start(tag) | Event::Empty(tag) => {
-                walk.open(&prolog.decoded(tag.name().as_ref()), |uri| is_in_namespace(prolog, tag, &around, uri))
-            }
-            Event::Eof => {
-                take(Err("the file ends before its last element is closed".to_owned()))?;
-                return ControlFlow::Continue(None);
-            }
-            Event::End(_)
-            | Event::Text(_)
-            | Event::CData(_)
-            | Event::Comment(_)
-            | Event::PI(_)
-            | Event::GeneralRef(_)
-            | Event::DocType(_)
-            | Event::Decl(_) => false,
-        };
-        match (&mut copy, &event) {
-            (Some((text, _)), event) if text.len() <= DOCUMENT_BYTES_MAX => text.extend(written(event)),
-            (Some(_), _) => {}
-            (None, Event::Start(tag)) if begins => {
-                copy = Some(([begin(prolog, tag, &around), b">".to_vec()].concat(), depth));
-            }
-            (None, Event::Empty(tag)) if begins => {
-                take(end(prolog, &[begin(prolog, tag, &around), b"/>".to_vec()].concat()))?;
-            }
-            (None, Event::Start(tag)) => {
-                let (own, by_default) = inherited(prolog, tag, depth);
-                for mut one in own.into_iter().chain(by_default) {
-                    if one.name == BASE {
-                        one.value = absolute_base(&around, &one.value).unwrap_or(one.value);
-                    }
-                    around.push(one);
-                }
-            }
-            (None, _) => {}
-        }
-        if let Event::Start(tag) = &event {
-            let own = around.iter().rev().take_while(|one| one.depth == depth);
-            let passed_on: usize = own.map(|one| size_of::<Inherited>() + one.name.len() + one.value.len()).sum();
-            open_bytes.truncate(depth);
-            let bytes = open_bytes.last().copied().unwrap_or(0)
-                + size_of::<Inherited>()
-                + tag.name().as_ref().len()
-                + passed_on;
-            if bytes > OPEN_ELEMENTS_BYTES_MAX {
-                take(Err(format!("elements are nested too deeply, at byte {}", before + reader.buffer_position())))?;
-                return ControlFlow::Continue(None);
-            }
-            open_bytes.push(bytes);
-        }
-        if matches!(event, Event::End(_) | Event::Empty(_)) {
-            walk.close();
-            let depth = walk.depth();
-            if copy.as_ref().is_some_and(|(_, root)| *root == depth) {
-                let text = copy.take().map(|(text, _)| text).unwrap_or_default();
-                take(end(prolog, &text))?;
-            }
-            if depth == 0 {
-                return ControlFlow::Continue(Some(before + reader.buffer_position()));
-            }
-            around.retain(|outer| outer.depth < depth);
-        }
-    }
+    scanner.check()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::source::malformed;
+
+    /// The records, the reasons why there are none, and where reading has stopped.
+    fn split_with(path: &str, text: &[u8], is_decoded: bool) -> Vec<String> {
+        let mut all = Vec::new();
+        let mut from = std::io::BufReader::with_capacity(7, text);
+        let scanner = &mut Scanner::new(&mut from, Position::START);
+        let ended = records(scanner, is_decoded, &path.parse().unwrap(), &Neighbors::default(), &mut |record| {
+            let checked = record.text.and_then(|text| match parse_xml(&text, &ParseOptions::default()) {
+                Ok(_) => Ok(String::from_utf8_lossy(&text).into_owned()),
+                Err(error) => Err(malformed(&text, Some(record.origin), &error)),
+            });
+            all.push(checked.unwrap_or_else(|why| format!("line {}: {why}", record.origin.start.line)));
+            Ok(())
+        });
+        if let Err(Halt::Stopped(at, why)) = ended {
+            all.push(format!("stopped at {}:{}: {why}", at.line, at.column));
+        }
+        all
+    }
 
     fn split(path: &str, text: &[u8]) -> Vec<String> {
-        let mut all = Vec::new();
-        let ended = documents(&mut &*text, false, &path.parse().unwrap(), &mut |document| {
-            if let Ok(text) = &document {
-                parse_xml(text, &ParseOptions::default()).unwrap();
-            }
-            all.push(document.map_or_else(|why| why, |text| String::from_utf8_lossy(&text).into_owned()));
-            ControlFlow::Continue(())
-        });
-        assert!(ended.is_continue());
-        all
+        split_with(path, text, false)
+    }
+
+    #[test]
+    fn a_prolog_may_have_brackets_in_its_comments_and_literals() {
+        let odd = "<!-- < -> --><?p >?><!DOCTYPE a SYSTEM '[>' [<!-- ]> <' --><!ENTITY e \"]->'\"><?p ]>\"?>] >";
+        assert_eq!(split("/a/b", format!("{odd}<a><b/></a>").as_bytes()), ["<!DOCTYPE b SYSTEM '[>'><b/>"]);
+        assert_eq!(split("/a/b", b"<!-- a"), ["stopped at 1:1: the markup that begins there is not closed"]);
     }
 
     #[test]
@@ -349,11 +251,7 @@ mod tests {
         assert_eq!(split("/a/b", text), ["<?xml version='1.0' encoding='ISO-8859-1'?><b>\u{FFFD}</b>"]);
         // What was in UTF-16 has become UTF-8, and declares nothing else any more.
         let decoded = "<?xml version='1.0' encoding='UTF-16'?><!DOCTYPE a [<!ENTITY e 'é'>]><a><b>&e;</b></a>";
-        let ended = documents(&mut decoded.as_bytes(), true, &"/a/b".parse().unwrap(), &mut |document| {
-            assert_eq!(document, Ok("<!DOCTYPE b [<!ENTITY e 'é'>]><b>&e;</b>".as_bytes().to_vec()));
-            ControlFlow::Continue(())
-        });
-        assert!(ended.is_continue());
+        assert_eq!(split_with("/a/b", decoded.as_bytes(), true), ["<!DOCTYPE b [<!ENTITY e 'é'>]><b>&e;</b>"]);
     }
 
     #[test]
@@ -364,11 +262,55 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_ends_the_file_after_the_documents_before_it() {
-        let all = split("/a/b", b"<a><b/><b></c></b></a>");
-        assert!(all.len() == 2 && all[0] == "<b/>" && all[1].contains("at byte"), "{all:?}");
-        let all = split("/a/b", b"<a><b/>");
-        assert_eq!(all, ["<b/>", "the file ends before its last element is closed"]);
+    fn a_broken_element_costs_only_itself() {
+        for broken in [
+            "<b><i>x</b>",
+            "<b>x</i></b>",
+            "<b>1 < 2</b>",
+            "<b>x <y z</b>",
+            "<b>A & B</b>",
+            "<b><i>x</i>",
+            "<b><i>cut",
+            "<b>x</B>",
+            "<b k='1>x</b>",
+            "<b k='1' <i/></b>",
+            "<b><!-- x</b>",
+            "<b><![CDATA[x</b>",
+            "b><i/></b>",
+            "<title>x",
+        ] {
+            let good = "<b><b>nested</b><!-- <b> --></b>";
+            let lines = ["<a>", good, broken, good, broken, "<b/>", "</a>"];
+            let all = split("/a/b", lines.join("\n").as_bytes());
+            assert!(all.len() == 5 && [&all[0], &all[2], &all[4]] == [good, good, "<b/>"], "{broken}: {all:#?}");
+            assert!(all[1].starts_with("line 3: ") && all[3].starts_with("line 5: "), "{broken}: {all:#?}");
+        }
+    }
+
+    #[test]
+    fn any_number_of_unclosed_elements_is_survived() {
+        let all = split("/a/*", format!("<a>{}</a>", "<b><i/></b>\n<b><i/>\n".repeat(20_000)).as_bytes());
+        assert_eq!((all.len(), all.iter().filter(|text| *text == "<b><i/></b>").count()), (40_000, 20_000));
+    }
+
+    #[test]
+    fn errors_have_their_position_in_the_file() {
+        let all = split("/a/b", b"<?xml version='1.0'?>\n<a xmlns='u'><b>&x;</b>\n<b>\n  &y;</b></a>");
+        assert!(all[0].ends_with("(line 2, column 20)") && all[1].ends_with("(line 4, column 6)"), "{all:#?}");
+        let all = split("/a/b", b"<?xml version='1.0'?>\n<!DOCTYPE a [\n<!ATTLIST b\n<!ELEMENT b EMPTY>]><a><b/></a>");
+        assert!(all.len() == 1 && all[0].starts_with("stopped at 2:1") && all[0].contains("line 4"), "{all:#?}");
+    }
+
+    #[test]
+    fn reading_stops_where_no_further_record_can_be_found() {
+        assert_eq!(split("/a/b", b"<a><b/>"), ["<b/>", "stopped at 1:8: the file is truncated: \"a\" is not closed"]);
+        assert_eq!(split("/a/b", b"<a>\n<b>x"), ["stopped at 2:1: the element \"b\" that begins there is not closed"]);
+    }
+
+    #[test]
+    fn an_entity_with_records_is_reported() {
+        let all = split("/a/b", b"<!DOCTYPE a [<!ENTITY more '<b/>'><!ENTITY t 'text'>]><a>&t;&more;</a>");
+        assert!(all.len() == 1 && all[0].contains("&more; stands between records"), "{all:?}");
     }
 
     #[test]
@@ -377,14 +319,13 @@ mod tests {
         let south = "<?xml version='1.0'?><!DOCTYPE g [<!ENTITY o 'South'>]><g>&o;</g>";
         let file = format!("{north}\n{south}\n<g>&o;</g>\n<!-- end -->\n");
         assert_eq!(split("/g", file.as_bytes()), [north, south, south]);
-        let all = split("/g", b"<g/>\n<g></h>");
-        assert!(all.len() == 2 && all[1].ends_with("at byte 8"), "{all:?}");
+        let all = split("/g", format!("<g>\n{south}").as_bytes());
+        assert!(all.len() == 2 && all[0].contains("is not closed") && all[1] == south, "{all:?}");
     }
 
     #[test]
     fn endless_nesting_is_refused() {
-        let text = format!("<{}>", "a".repeat(4_000)).repeat(34_000);
-        let refused = split("/feed/entry", text.as_bytes());
-        assert!(matches!(&refused[..], [why] if why.contains("nested too deeply")), "{refused:?}");
+        let refused = split("/feed/entry", "<a>".repeat(crate::limits::OPEN_ELEMENTS_MAX + 1).as_bytes());
+        assert!(matches!(&refused[..], [why] if why.starts_with("stopped at 1:1")), "{refused:?}");
     }
 }

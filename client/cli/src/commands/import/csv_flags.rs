@@ -7,7 +7,7 @@ use phoenixmldb_import::{CsvOptions, DateFormat, Quote};
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "CSV options")]
 pub(super) struct CsvFlags {
-    /// Store each row of CSV files as a JSON document, with the column names as keys
+    /// Store each row of CSV files and PostgreSQL dumps as a JSON document, with the column names as keys
     #[arg(long, conflicts_with = "split")]
     csv: bool,
     /// Field delimiter: one character, or tab [default: detected]
@@ -40,9 +40,20 @@ pub(super) struct CsvFlags {
     /// Store the numbers in this column as numbers, whatever else it contains; repeatable
     #[arg(long, value_name = "COLUMN", requires = "csv")]
     number_column: Vec<String>,
-    /// Convert values as release 0.3.0 did: dates and accounting numbers stay strings
-    #[arg(long, requires = "csv", conflicts_with = "date_format")]
-    legacy_types: bool,
+    /// Whether backslashes are escapes, as in the text format of PostgreSQL [default: detected]
+    #[arg(long, value_enum, requires = "csv")]
+    escapes: Option<Escapes>,
+    /// Remove the whitespace around every value, even within quotes
+    #[arg(long, requires = "csv")]
+    trim: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
+enum Escapes {
+    /// Null, tabs and line ends are escaped, and nothing is quoted
+    Backslash,
+    /// A backslash is an ordinary character
+    None,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
@@ -91,59 +102,11 @@ impl CsvFlags {
             null: self.null.clone(),
             text_column: self.text_column.clone(),
             number_column: self.number_column.clone(),
-            legacy_types: self.legacy_types,
+            escapes: self.escapes.map(|escapes| match escapes {
+                Escapes::Backslash => phoenixmldb_import::Escapes::Backslash,
+                Escapes::None => phoenixmldb_import::Escapes::None,
+            }),
+            trim: self.trim,
         })
-    }
-
-    /// The flags as they are written on a command line.
-    #[must_use]
-    pub(super) fn arguments(&self) -> Vec<String> {
-        let decimal = self.decimal.map(|decimal| if decimal == Decimal::Comma { "comma" } else { "point" });
-        let quote =
-            self.quote.map(|quote| quote.0.map_or_else(|| "none".to_owned(), |byte| char::from(byte).to_string()));
-        let flags = [
-            self.csv.then(|| "--csv".to_owned()),
-            self.delimiter.map(|byte| format!("--delimiter={}", char::from(byte).to_string().replace('\t', "tab"))),
-            self.encoding.map(|encoding| format!("--encoding={}", encoding.name())),
-            self.header_line.map(|line| format!("--header-line={line}")),
-            decimal.map(|decimal| format!("--decimal={decimal}")),
-            quote.map(|quote| format!("--quote={quote}")),
-            self.skip_footer.map(|rows| format!("--skip-footer={rows}")),
-            self.date_format.as_ref().map(|format| format!("--date-format={}", format.written)),
-            self.legacy_types.then(|| "--legacy-types".to_owned()),
-        ];
-        let lists = [("null", &self.null), ("text-column", &self.text_column), ("number-column", &self.number_column)];
-        let repeated =
-            lists.into_iter().flat_map(|(flag, values)| values.iter().map(move |value| format!("--{flag}={value}")));
-        flags.into_iter().flatten().chain(repeated).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use clap::Parser;
-
-    #[derive(Parser)]
-    struct Flags {
-        #[command(flatten)]
-        csv: CsvFlags,
-        #[arg(long)]
-        split: Option<String>,
-    }
-
-    #[test]
-    fn a_resumed_import_has_the_same_options() {
-        for flags in [
-            "",
-            "--legacy-types --quote none --null NA --null -",
-            "--date-format mdy --quote ' --text-column a --number-column b --skip-footer 2",
-            "--date-format none --delimiter tab --encoding shift_jis --header-line 0 --decimal comma",
-        ] {
-            let given = Flags::parse_from(["import", "--csv"].into_iter().chain(flags.split_whitespace()));
-            let resumed = Flags::parse_from(std::iter::once("import".to_owned()).chain(given.csv.arguments()));
-            assert!(resumed.split.is_none());
-            assert_eq!(format!("{:?}", resumed.csv.options().unwrap()), format!("{:?}", given.csv.options().unwrap()));
-        }
     }
 }

@@ -10,10 +10,10 @@ use crate::exit::Exit;
 use crate::global::Global;
 use crate::values::now;
 use csv_flags::CsvFlags;
-use phoenixmldb_import::{ImportOptions, Imported, SplitPath, Template};
+use phoenixmldb_import::{Existing, ImportOptions, Imported, SplitPath, Template};
 use phoenixmldb_types::shell;
 use progress::Progress;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use tell::Told;
 use tokio::time::Instant;
 
@@ -24,12 +24,12 @@ Examples:
   phoenixmldb-cluster import orders ./orders
   phoenixmldb-cluster import users users.ndjson more/*.json --prefix 2026/
   phoenixmldb-cluster import products products.csv --csv --name '{/map/sku}.json'
-  phoenixmldb-cluster import news feed.xml --split /feed/entry")]
+  phoenixmldb-cluster import news feed.xml --split /feed/entry --overwrite")]
 pub(crate) struct Import {
     /// Container name
     container: String,
-    /// XML or JSON files, directories, zip or tar archives, or - for standard input. Each value in an .ndjson or .jsonl
-    /// file becomes a document
+    /// XML or JSON files, directories, zip or tar archives, or - for standard input. In a file with several JSON values,
+    /// each becomes a document
     #[arg(required = true)]
     paths: Vec<PathBuf>,
     /// Prefix for document names, prepended to each file's relative path
@@ -47,16 +47,22 @@ pub(crate) struct Import {
     /// Replace xi:include elements with the files that they refer to, which must be among the imported ones
     #[arg(long, conflicts_with_all = ["csv", "split"])]
     xinclude: bool,
-    /// Apply the attribute defaults of an external DTD even if the document can be parsed without it
-    #[arg(long, conflicts_with_all = ["csv", "split"])]
+    /// Warn if the DTD that a document names is missing, so that its attribute defaults cannot be applied
+    #[arg(long, conflicts_with = "csv")]
     dtd_defaults: bool,
     /// Locate DTDs with this XML catalog; they must be in or below its directory
-    #[arg(long, value_name = "FILE", value_parser = phoenixmldb_import::NamedCatalog::open, conflicts_with_all = ["csv", "split"])]
+    #[arg(long, value_name = "FILE", value_parser = phoenixmldb_import::NamedCatalog::open, conflicts_with = "csv")]
     catalog: Option<phoenixmldb_import::NamedCatalog>,
     /// Convert file names that are not valid document names to the closest valid name
     #[arg(long)]
     rename: bool,
-    /// Skip documents that already exist, to resume an interrupted import
+    /// Store wrappers of MongoDB's Extended JSON, such as $date, instead of the values that they stand for
+    #[arg(long, conflicts_with = "csv")]
+    keep_extended_json: bool,
+    /// Replace existing documents that differ, instead of rejecting the new ones
+    #[arg(long, conflicts_with = "resume")]
+    overwrite: bool,
+    /// Skip documents that already exist, without comparing them
     #[arg(long)]
     resume: bool,
     #[command(flatten)]
@@ -82,52 +88,33 @@ impl Command for Import {
             csv: self.csv.options(),
             all: self.all,
             xinclude: self.xinclude,
-            dtd_defaults: self.dtd_defaults,
+            expects_dtds: self.dtd_defaults,
             catalog: self.catalog.clone(),
             rename: self.rename,
-            resume: self.resume,
+            keep_extended_json: self.keep_extended_json,
+            existing: match (self.overwrite, self.resume) {
+                (true, _) => Existing::Overwrite,
+                (false, true) => Existing::Skip,
+                (false, false) => Existing::Compare,
+            },
         })?;
         let Imported { done, listing, input_prefix } = import.run(&out, &client, &mut Progress::new(&out)).await?;
         let input_prefix = input_prefix.as_deref();
         Told { done: &done, listing: &listing, took: begun.elapsed(), input_prefix }.tell(&out)?;
         if let Some(error) = done.ended {
-            return Err(
-                CliError::new(Exit::Partial, error.why).next(format!("resume with: {}", self.again(input_prefix)))
-            );
+            // Numbered records would otherwise move to another prefix, and be stored twice.
+            let is_numbered = self.name.is_none() && self.paths.iter().any(|path| path.as_os_str() == "-");
+            let prefix = shell::option("--prefix", input_prefix.unwrap_or(&self.prefix));
+            let next = match is_numbered {
+                true => format!("repeat the command; for standard input, with {prefix} --resume"),
+                false => "repeat the command; the documents that are stored will count as present".to_owned(),
+            };
+            return Err(CliError::new(Exit::Partial, error.why).next(next));
         }
-        Ok(match (done.refused.is_empty(), done.documents + done.there == 0) {
+        Ok(match (done.refused.is_empty() && done.stopped.is_empty(), done.documents + done.there == 0) {
             (true, _) => Exit::Ok,
             (false, false) => Exit::Partial,
             (false, true) => Exit::Failed,
         })
-    }
-}
-
-impl Import {
-    /// The command line that resumes this import. `input_prefix` is where standard input was stored, if it moved.
-    fn again(&self, input_prefix: Option<&str>) -> String {
-        let Some(input_prefix) = input_prefix else { return self.resume_command(&self.paths, &self.prefix) };
-        let (input, files): (Vec<PathBuf>, Vec<PathBuf>) =
-            self.paths.iter().cloned().partition(|path| path == Path::new("-"));
-        let first = self.resume_command(&input, input_prefix);
-        if files.is_empty() { first } else { format!("{first}; {}", self.resume_command(&files, &self.prefix)) }
-    }
-
-    fn resume_command(&self, paths: &[PathBuf], prefix: &str) -> String {
-        let mut words = vec!["phoenixmldb-cluster".to_owned(), "import".to_owned(), shell::word(&self.container)];
-        words.extend(paths.iter().map(shell::path));
-        let split = self.split.as_ref().map(SplitPath::text);
-        let prefix = Some(prefix.to_owned()).filter(|prefix| !prefix.is_empty());
-        for (flag, value) in [("--prefix", prefix), ("--name", self.name.clone()), ("--split", split)] {
-            words.extend(value.map(|value| shell::option(flag, value)));
-        }
-        words.extend(self.csv.arguments().iter().map(shell::word));
-        words.extend(self.all.then(|| "--all".to_owned()));
-        words.extend(self.xinclude.then(|| "--xinclude".to_owned()));
-        words.extend(self.dtd_defaults.then(|| "--dtd-defaults".to_owned()));
-        words.extend(self.catalog.iter().map(|catalog| shell::option("--catalog", catalog.path())));
-        words.extend(self.rename.then(|| "--rename".to_owned()));
-        words.push("--resume".to_owned());
-        words.join(" ")
     }
 }

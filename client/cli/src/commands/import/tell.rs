@@ -1,12 +1,12 @@
 //! What an import says at its end: every file that was not stored is counted, and named with the reason.
 
 use crate::error::CliError;
-use crate::output::Out;
+use crate::output::{Out, report};
 use crate::warnings::tell_warnings;
 use phoenixmldb_client::violations::with_list;
-use phoenixmldb_import::{Done, Listing, Refusal, shortened};
+use phoenixmldb_import::{Done, Listing, Refusal, Stop, Unapplied, shortened};
 use phoenixmldb_status::format::plural;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -18,24 +18,36 @@ pub(super) struct Told<'a> {
     pub(super) input_prefix: Option<&'a str>,
 }
 
-/// A line for each reason, with the first files that it holds for.
-fn by_reason(passed_over: &[Refusal]) -> Vec<String> {
+/// The skipped files by their reason.
+fn by_reason(passed_over: &[Refusal]) -> BTreeMap<&str, Vec<String>> {
     let mut reasons = BTreeMap::<&str, Vec<String>>::new();
     for file in passed_over {
         reasons.entry(&file.why).or_default().push(file.what.clone());
     }
-    let files = |count: usize| if count == 1 { "1 file".to_owned() } else { format!("{count} files") };
-    reasons.iter().map(|(why, paths)| format!("{}, {why}: {}", files(paths.len()), shortened(paths))).collect()
+    reasons
+}
+
+fn refusal_value(Refusal { what, why, line }: &Refusal) -> Value {
+    match line {
+        Some(line) => json!({ "what": what, "why": why, "line": line }),
+        None => json!({ "what": what, "why": why }),
+    }
+}
+
+fn stop_line(Stop { what, line, why, unread_bytes }: &Stop) -> String {
+    let rest = unread_bytes
+        .map_or_else(|| "the rest".to_owned(), |bytes| format!("the remaining {}", bytesize::ByteSize(bytes)));
+    let rest = if *unread_bytes == Some(0) { String::new() } else { format!("; {rest} of the file was not read") };
+    format!("stopped reading: {what}, line {line}: {why}{rest}")
 }
 
 impl Told<'_> {
     pub(super) fn tell(&self, out: &Out) -> Result<(), CliError> {
         let Self { done: Done { documents, bytes, replaced, there, refused, .. }, listing, took, input_prefix } = self;
         let Listing { passed_over, renamed, composed, .. } = listing;
-        let Done { warned, warnings, .. } = self.done;
+        let Done { warned, warnings, stopped, unapplied, .. } = self.done;
         if out.json() {
-            let list: Vec<_> =
-                refused.iter().map(|refusal| json!({ "what": refusal.what, "why": refusal.why })).collect();
+            let list: Vec<Value> = refused.iter().map(refusal_value).collect();
             let passed: Vec<_> = passed_over.iter().map(|file| &file.what).collect();
             let reasons: Vec<_> = passed_over.iter().map(|file| &file.why).collect();
             let renamed: BTreeMap<_, _> = renamed.iter().cloned().collect();
@@ -46,17 +58,34 @@ impl Told<'_> {
             if *warned > 0 {
                 value["warned"] = json!(warned);
             }
+            if !stopped.is_empty() {
+                let stop = |Stop { what, line, why, unread_bytes }: &Stop| json!({ "what": what, "why": why, "line": line, "unreadBytes": unread_bytes });
+                value["stopped"] = stopped.iter().map(stop).collect();
+            }
+            if !unapplied.is_empty() {
+                let item = |Unapplied { what, documents, example }: &Unapplied| json!({ "what": what, "documents": documents, "example": example });
+                value["unapplied"] = unapplied.iter().map(item).collect();
+            }
             return out.value("Import", &with_list(value, "warnings", warnings));
         }
         // Names of files may have line ends, and each file is to be one line.
         let note = |line: String| out.note(&line.replace('\n', "\\u{a}"));
-        refused.iter().for_each(|refusal| note(format!("rejected: {}: {}", refusal.what, refusal.why)));
+        // Whatever the container lacks is shown under --quiet too.
+        let warn = |line: String| report(&line.replace('\n', "\\u{a}"));
+        refused.iter().for_each(|refusal| warn(format!("rejected: {}: {}", refusal.what, refusal.why)));
+        stopped.iter().map(stop_line).for_each(warn);
+        for Unapplied { what, documents, example } in unapplied {
+            warn(format!("not applied: {what}: {}, such as {example}", plural(*documents as usize, "document")));
+        }
         tell_warnings(warnings);
         if *warned > 0 {
             let documents = plural(*warned as usize, "document");
             note(format!("warning: {documents} stored with schema warnings; container validate lists them all"));
         }
-        by_reason(passed_over).iter().for_each(|line| note(format!("skipped: {line}")));
+        for (why, paths) in by_reason(passed_over) {
+            let line = format!("skipped: {}, {why}: {}", plural(paths.len(), "file"), shortened(&paths));
+            if Listing::may_have_records(why) { warn(line) } else { note(line) }
+        }
         let names: Vec<String> = renamed.iter().map(|(path, name)| format!("{path} to {name}")).collect();
         if !names.is_empty() {
             note(format!("renamed: {}", shortened(&names)));
@@ -73,6 +102,14 @@ impl Told<'_> {
         let replaced = if *replaced > 0 { format!(", {replaced} replaced") } else { String::new() };
         let passed = if passed_over.is_empty() { String::new() } else { format!(", {} skipped", passed_over.len()) };
         let documents = plural(*documents as usize, "document");
-        out.line(&format!("{documents} stored, {size} in {ms} ms; {} rejected{passed}{there}{replaced}", refused.len()))
+        let stopped = if stopped.is_empty() {
+            String::new()
+        } else {
+            format!("; stopped reading {}", plural(stopped.len(), "file"))
+        };
+        let rejected = refused.len();
+        out.line(&format!(
+            "{documents} stored, {size} in {ms} ms; {rejected} rejected{passed}{there}{replaced}{stopped}"
+        ))
     }
 }

@@ -1,12 +1,10 @@
-//! Whether a command applies external DTDs to documents that parse without them, and its warning if defaults are lost.
+//! How a command finds external DTDs, and its warning about one that it could not apply.
 
-use crate::limits::COMPARED_DTD_BYTES_MAX;
-use crate::root::{CatalogCache, Root, uri_of};
+use crate::root::{Root, RootCache, uri_of};
 use phoenixmldb_xdm::catalog;
 use phoenixmldb_xdm::limits::CATALOG_BYTES_MAX;
 use std::path::Path;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// A catalog that the user has named. It may map references to any file below its directory.
 #[derive(Clone)]
@@ -38,43 +36,25 @@ impl NamedCatalog {
 
 /// Shared by all files of one command, which warns only about the first.
 #[derive(Default)]
-pub struct DtdDefaults {
-    pub(crate) are_applied: bool,
+pub struct Dtds {
+    are_expected: bool,
     pub(crate) catalog: Option<NamedCatalog>,
-    pub(crate) catalogs: CatalogCache,
-    compared_bytes: AtomicUsize,
+    pub(crate) cache: RootCache,
     warning: OnceLock<String>,
 }
 
-impl DtdDefaults {
-    /// With `are_applied`, external DTDs are read even for documents that parse without them.
+impl Dtds {
+    /// `catalog` is consulted before any other. With `are_expected`, a DTD that does not exist is worth a warning: most
+    /// documents that name one by its URL need nothing of it.
     #[must_use]
-    pub fn new(are_applied: bool) -> Self {
-        Self { are_applied, ..Self::default() }
-    }
-
-    /// Consults this catalog before any other.
-    #[must_use]
-    pub fn with_catalog(self, catalog: Option<NamedCatalog>) -> Self {
-        Self { catalog, ..self }
+    pub fn new(catalog: Option<NamedCatalog>, are_expected: bool) -> Self {
+        Self { are_expected, catalog, ..Self::default() }
     }
 
     /// The first warning about a DTD that was not applied.
     #[must_use]
     pub fn warning(&self) -> Option<&str> {
         self.warning.get().map(String::as_str)
-    }
-
-    /// Records whether the DTD that was left out would have changed a document.
-    pub(crate) fn record_comparison(&self, uri: &str, differs: bool, dtd_bytes: usize) {
-        if differs || self.compared_bytes.fetch_add(dtd_bytes, Ordering::Relaxed) > COMPARED_DTD_BYTES_MAX {
-            self.warning.get_or_init(|| {
-                format!(
-                    "warning: the attribute defaults of the DTD were not applied to {uri}; add --dtd-defaults to apply \
-                     them to every file"
-                )
-            });
-        }
     }
 
     /// Records that a document could not be parsed without a file on the web.
@@ -88,9 +68,10 @@ impl DtdDefaults {
         });
     }
 
-    pub(crate) fn record_unread(&self, uri: &str, reason: &str) {
-        if self.are_applied {
-            self.warning.get_or_init(|| format!("warning: --dtd-defaults cannot apply {uri:?}: {reason}"));
+    /// Records that a part of a DTD was not read, because it is absent or for another reason.
+    pub(crate) fn record_unread(&self, uri: &str, reason: &str, is_absent: bool) {
+        if self.are_expected || !is_absent {
+            self.warning.get_or_init(|| format!("warning: the DTD {uri:?} was not applied: {reason}"));
         }
     }
 }
