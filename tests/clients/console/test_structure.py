@@ -67,7 +67,7 @@ def test_recursive_prose_is_described_by_name(page: Page, cluster: Cluster, cont
     expect(structure.locator(".path-step")).to_have_text(["article", "title", "sec", "list", "p"])
     expect(structure.locator(".path-parents")).to_contain_text(["and 1 more"] * 3)
 
-    structure.get_by_label("View").select_option("By path")
+    structure.get_by_label("Rows").select_option("By path")
     structure.get_by_label("Below the path").fill("/article/p/p/p/p")
     page.keyboard.press("Enter")
     expect(structure.locator(".path-step")).to_have_text(["p", "sec", "list", "p"])

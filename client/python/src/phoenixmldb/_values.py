@@ -25,7 +25,12 @@ def exact_number(text: str) -> float | Decimal:
     return number if Decimal(written) == exact else exact
 
 
-_parse_json = json.JSONDecoder(parse_float=exact_number).decode
+_parse_json_start = json.JSONDecoder(parse_float=exact_number).raw_decode
+
+
+def _parse_json(text: str) -> Any:
+    """The server writes nothing around the JSON of an item, and `decode` would spend much of its time checking that."""
+    return _parse_json_start(text)[0]
 
 
 def json_text(value: object, decimal_format: str = "") -> str:

@@ -147,7 +147,7 @@ function row(description, path, isIndented) {
   );
   return [
     h("span", "", step, parentsNote(path)),
-    number(path.count),
+    figure(path, "count", path.count),
     figure(path, "documents", path.documents),
     least === most ? number(least) : `${number(least)}–${number(most)}`,
     h("div", "path-values", typeBadges),
@@ -188,7 +188,7 @@ export class StructurePane {
       h("div", "row structure-head", h("div", "grow", this.#filter), this.#below, this.#view, this.#summary, refresh),
       this.#body,
     );
-    this.#view.ariaLabel = "View";
+    this.#view.ariaLabel = "Rows";
     this.#view.addEventListener("change", () => {
       this.#hasChosenView = true;
       this.#load();

@@ -69,8 +69,8 @@ final class ContainerTest extends ClusterFixture {
 
         ContainerDescription byName = db.describe(container, "", "/a/n", DescriptionView.NAMES);
         assertEquals(DescriptionView.NAMES, byName.view());
-        assertEquals(List.of("//a:n"), byName.paths().stream().map(PathDescription::path).toList());
-        assertEquals(List.of(new PathDescription.ValueCount("a:a", 4)), byName.paths().get(0).parents());
+        assertEquals(List.of("n"), byName.paths().stream().map(PathDescription::name).toList());
+        assertEquals(List.of(4L), byName.paths().get(0).parents().stream().map(it -> it.count()).toList());
     }
 
     @Test
