@@ -83,12 +83,11 @@ pub use secrets::Secrets;
 pub use write::Writer;
 
 use sha2::{Digest, Sha256};
-use std::fmt::Write;
 use std::io::{self, Read};
 
 /// The SHA-256 of these bytes, as `sha256sum` prints it.
 pub(crate) fn sha256(bytes: &[u8]) -> String {
-    hexadecimal(&Sha256::digest(bytes))
+    hex::encode(Sha256::digest(bytes))
 }
 
 /// The SHA-256 of everything that a reader returns, in hexadecimal.
@@ -99,7 +98,7 @@ pub fn sha256_of(mut reader: impl Read) -> io::Result<String> {
         hash.update(&buffer);
         buffer.clear();
     }
-    Ok(hexadecimal(&hash.finalize()))
+    Ok(hex::encode(hash.finalize()))
 }
 
 /// Measures what is written, because neither a pipe nor an upload can be read back.
@@ -119,7 +118,7 @@ impl<W> Measured<W> {
     }
 
     pub fn sha256(&self) -> String {
-        hexadecimal(&self.hash.clone().finalize())
+        hex::encode(self.hash.clone().finalize())
     }
 }
 
@@ -134,11 +133,4 @@ impl<W: io::Write> io::Write for Measured<W> {
     fn flush(&mut self) -> io::Result<()> {
         self.output.flush()
     }
-}
-
-fn hexadecimal(digest: &[u8]) -> String {
-    digest.iter().fold(String::with_capacity(64), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("a String takes all text");
-        text
-    })
 }

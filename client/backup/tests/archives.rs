@@ -334,7 +334,7 @@ fn with_manifest(change: impl FnOnce(String) -> String) -> Vec<u8> {
     found.1 = text.clone().into_bytes();
     let sum = files.iter_mut().find(|(name, _)| name == MANIFEST_SUM).unwrap();
     use sha2::Digest;
-    let hex: String = sha2::Sha256::digest(&text).iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex = hex::encode(sha2::Sha256::digest(&text));
     sum.1 = format!("{hex}  {MANIFEST}\n").into_bytes();
     packed(&files, |_| ())
 }

@@ -9,7 +9,6 @@
 //! This shows mistakes and careless changes. Who can write the file can also make all hashes anew: note the last hash
 //! somewhere else to notice that.
 
-use crate::hexadecimal;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -63,7 +62,7 @@ pub enum Damage {
 }
 
 fn hash(text: &str) -> String {
-    hexadecimal(&Sha256::digest(text.as_bytes()))
+    hex::encode(Sha256::digest(text.as_bytes()))
 }
 
 impl End {

@@ -1,7 +1,6 @@
 //! Who calls, and with which rights.
 
 use crate::error::Denied;
-use crate::hexadecimal;
 use crate::permission::Permissions;
 use crate::rights::{Rights, Verdict};
 use crate::roles;
@@ -68,7 +67,7 @@ impl Call {
     /// Remembers a query for the audit log, by its SHA-256: its text may hold what documents hold.
     pub fn note_query(&self, text: &str) {
         if self.about.is_some() {
-            self.note(&format!("sha256:{}", hexadecimal(&Sha256::digest(text.as_bytes()))));
+            self.note(&format!("sha256:{}", hex::encode(Sha256::digest(text.as_bytes()))));
         }
     }
 

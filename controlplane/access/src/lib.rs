@@ -45,9 +45,3 @@ pub use error::{AccessError, Denied};
 pub use grant::Grant;
 pub use permission::{Permission, Permissions};
 pub use rights::{Rights, Verdict};
-
-/// Two digits for each byte, as hashes are written.
-#[must_use]
-pub fn hexadecimal(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}

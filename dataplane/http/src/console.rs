@@ -22,9 +22,7 @@ const PREVIEW_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; img
                               form-action 'none'; frame-ancestors 'self'";
 
 /// One tag for all files, so that a browser reloads them after an upgrade.
-static TAG: LazyLock<String> = LazyLock::new(|| {
-    digest(FILES.iter().map(|(_, content)| content)).iter().map(|byte| format!("{byte:02x}")).collect()
-});
+static TAG: LazyLock<String> = LazyLock::new(|| hex::encode(digest(FILES.iter().map(|(_, content)| content))));
 
 fn media_type(name: &str) -> &'static str {
     match name.rsplit('.').next().unwrap_or_default() {

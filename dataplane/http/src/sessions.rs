@@ -5,7 +5,6 @@ use crate::endpoints::source::is_missing;
 use crate::limits::{SESSION_COOKIES_MAX, SESSION_IDLE_MS_MAX, SESSION_RENEWAL_MS_MIN, SESSION_SAVES_MAX};
 use crate::services::Services;
 use crate::session_seal::{Seal, Unsealed};
-use phoenixmldb_access::hexadecimal;
 use phoenixmldb_proto::ErrorClass;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
@@ -46,7 +45,7 @@ pub(crate) struct Session {
 }
 
 fn new_id() -> String {
-    hexadecimal(&rand::random::<[u8; 24]>())
+    hex::encode(rand::random::<[u8; 24]>())
 }
 
 /// Creates the container of sessions, or completes an interrupted attempt to.
@@ -83,7 +82,7 @@ impl Slot {
 
     /// The name is a hash, so that neither a listing nor a backup reveals a cookie.
     fn document(&self) -> String {
-        format!("{}/{}", self.application, hexadecimal(&Sha256::digest(&self.id)))
+        format!("{}/{}", self.application, hex::encode(Sha256::digest(&self.id)))
     }
 
     fn seal(&self) -> Seal {
@@ -167,7 +166,7 @@ impl Slot {
 
     /// Where the identifier of the session is kept that an update with this write id has begun. No cookie names it.
     fn of_write(&self, write_id: &WriteId) -> Self {
-        let id = format!("{}.{}", hexadecimal(&write_id.session), write_id.sequence);
+        let id = format!("{}.{}", hex::encode(&write_id.session), write_id.sequence);
         Self { application: format!("{}/retries", self.application), id, ..self.clone() }
     }
 }

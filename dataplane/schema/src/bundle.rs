@@ -175,6 +175,6 @@ impl Bundle {
             hash.update(&(part.len() as u64).to_be_bytes());
             hash.update(part.as_bytes());
         }
-        hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(hash.finish())
     }
 }

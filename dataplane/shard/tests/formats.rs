@@ -21,7 +21,6 @@ use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::{
     ContainerId, DocumentName, Epoch, HashRange, IndexKey, Retention, SessionId, ShardId, Timestamp, TxnId,
 };
-use std::fmt::Write;
 
 const TXN: TxnId = TxnId { anchor: ShardId(3), start_ts: Timestamp(0x10) };
 const STAMP: SessionStamp = SessionStamp::new(SessionId(0xAB), 5, 4);
@@ -48,17 +47,10 @@ fn intents() -> Vec<Intent> {
     vec![intent(put()), intent(Change::Delete)]
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut hex, byte| {
-        write!(hex, "{byte:02X}").unwrap();
-        hex
-    })
-}
-
 #[track_caller]
 fn check(command: &ShardCommand, expected: &str) {
     let bytes = command.to_bytes();
-    assert_eq!(hex(&bytes), expected.replace(' ', ""));
+    assert_eq!(hex::encode_upper(&bytes), expected.replace(' ', ""));
     assert_eq!(ShardCommand::from_bytes(&bytes).unwrap(), *command);
 }
 
@@ -143,7 +135,7 @@ fn commands_keep_their_bytes() {
         Postings { entries: [Posting::any(IndexKey(2))].into(), index_version: 2, cover: None, ..Postings::default() };
     let documents = vec![IndexedDocument { name: name(), commit_ts: Timestamp(4), postings }];
     // A block with one entry and the index version.
-    let document = format!("{NAME} 0000000000000004 14 {}", hex(&documents[0].postings.to_bytes()));
+    let document = format!("{NAME} 0000000000000004 14 {}", hex::encode_upper(documents[0].postings.to_bytes()));
     check(
         &ShardCommand::IndexDocuments(IndexPage { additions: documents.clone(), ..page(None) }),
         &format!("01 0A 0000000000000007 0000000000000002 03 00 00 01 {document}"),
@@ -171,7 +163,7 @@ fn uploads_and_references_to_blocks_keep_their_bytes() {
         let entry = EncodedDocument::directory_entry(Placement { hash: 9, created_ts: Timestamp::ZERO });
         let content = EncodedDocument { blocks: vec![vec![0xB1], Vec::new()], references, placement: None, ..entry };
         let expected = format!("04 {kind} {at} 02 00 06 01 00 00 0000000000000009 02 01 B1 00");
-        assert_eq!(hex(&content.to_bytes()), expected.replace(' ', ""));
+        assert_eq!(hex::encode_upper(content.to_bytes()), expected.replace(' ', ""));
         assert_eq!(EncodedDocument::from_bytes(&content.to_bytes()).unwrap(), content);
     }
 }
@@ -279,7 +271,7 @@ fn outcomes_keep_their_bytes() {
     let refusals = refusals.map(|(refusal, expected)| (Outcome::Refused(refusal), expected));
     for (outcome, expected) in refusals.into_iter().chain(others.map(|(outcome, hex)| (outcome, hex.to_owned()))) {
         let bytes = outcome.to_bytes();
-        assert_eq!(hex(&bytes), format!("01{}", expected.replace(' ', "")), "{outcome:?}");
+        assert_eq!(hex::encode_upper(&bytes), format!("01{}", expected.replace(' ', "")), "{outcome:?}");
         assert_eq!(Outcome::from_bytes(&bytes).unwrap(), outcome);
     }
 }
@@ -297,14 +289,17 @@ fn fingerprints_and_idempotent_commits_keep_their_bytes() {
     let commit =
         phoenixmldb_shard::Committed { commit_ts: at, documents: 3, shards: vec![ShardId(4)], result: Vec::new() };
     let commit_bytes = "0000000000000002 0000000000000003 01 00000004";
-    assert_eq!(hex(&Outcome::Committed(commit.clone()).to_bytes()), format!("01 03 {commit_bytes}").replace(' ', ""));
+    assert_eq!(
+        hex::encode_upper(Outcome::Committed(commit.clone()).to_bytes()),
+        format!("01 03 {commit_bytes}").replace(' ', "")
+    );
     check(
         &ShardCommand::Transaction(TxnCommand::DecideOnce { txn: TXN, commit: commit.clone(), stamp }),
         &format!("01 05 08 {TXN_BYTES} {commit_bytes} {STAMP_BYTES} {fingerprint}"),
     );
     let commit = phoenixmldb_shard::Committed { result: vec![7], ..commit };
     let outcome = Outcome::Committed(commit.clone());
-    assert_eq!(hex(&outcome.to_bytes()), format!("01 04 {commit_bytes} 01 07").replace(' ', ""));
+    assert_eq!(hex::encode_upper(outcome.to_bytes()), format!("01 04 {commit_bytes} 01 07").replace(' ', ""));
     assert_eq!(Outcome::from_bytes(&outcome.to_bytes()).unwrap(), outcome);
     let decision = ShardCommand::Transaction(TxnCommand::DecideOnce { txn: TXN, commit, stamp });
     check(&decision, &format!("01 05 0C {TXN_BYTES} {commit_bytes} 01 07 {STAMP_BYTES} {fingerprint}"));
@@ -317,7 +312,7 @@ fn delegated_write_ids_keep_their_bytes() {
     let delegation_bytes = "0000000000000009 0000000000000002";
     check(&ShardCommand::Delegate(STAMP, delegation), &format!("01 17 {delegation_bytes} {STAMP_BYTES}"));
     let outcome = Outcome::Refused(Refusal::Delegated(delegation));
-    assert_eq!(hex(&outcome.to_bytes()), format!("01 1C {delegation_bytes}").replace(' ', ""));
+    assert_eq!(hex::encode_upper(outcome.to_bytes()), format!("01 1C {delegation_bytes}").replace(' ', ""));
     assert_eq!(Outcome::from_bytes(&outcome.to_bytes()).unwrap(), outcome);
     let commit = phoenixmldb_shard::Committed { commit_ts: at, documents: 3, shards: vec![], result: vec![] };
     let last = TxnCommand::CommitLast {

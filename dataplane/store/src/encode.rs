@@ -337,16 +337,14 @@ mod tests {
     /// Blocks that are stored are read for ever, and equal documents have to stay equal.
     #[test]
     fn blocks_are_encoded_as_they_were_released() {
-        let hexadecimal =
-            |blocks: &[Vec<u8>]| -> String { blocks.concat().iter().map(|byte| format!("{byte:02x}")).collect() };
         for line in include_str!("../golden/blocks.tsv").lines().filter(|line| !line.starts_with('#')) {
             let columns: Vec<&str> = line.split('\t').collect();
             let document = EncodedDocument::from_text(columns[0].as_bytes(), &ParseOptions::default()).unwrap();
             let (content, doctype) = crate::doctype::split(&document.blocks);
-            assert_eq!(hexadecimal(content), columns[1], "{line}");
+            assert_eq!(hex::encode(content.concat()), columns[1], "{line}");
             // The first release did not keep it.
             if let Some(bytes) = columns.get(2) {
-                assert_eq!(hexadecimal(doctype), *bytes, "{line}");
+                assert_eq!(hex::encode(doctype.concat()), *bytes, "{line}");
             }
         }
     }

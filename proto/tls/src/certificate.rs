@@ -77,5 +77,5 @@ impl Certificate {
 pub fn fingerprint(text: &str) -> Result<String, TlsError> {
     let der = CertificateDer::from_pem_slice(text.as_bytes());
     let der = der.map_err(|error| TlsError::Malformed(format!("invalid certificate: {error}")))?;
-    Ok(digest(&SHA256, &der).as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex::encode(digest(&SHA256, &der)))
 }

@@ -2,7 +2,6 @@
 //!
 //! The secret has 256 random bits, so that nobody can try them all, and a fast hash is enough.
 
-use phoenixmldb_access::hexadecimal;
 use sha2::{Digest, Sha256};
 
 /// What every key begins with, so that people and scanners of source code recognise one.
@@ -15,12 +14,12 @@ pub(crate) fn random<const BYTES: usize>() -> String {
     for _ in 0..4 {
         hash.update(uuid::Uuid::new_v4().as_bytes());
     }
-    hexadecimal(&hash.finalize()[..BYTES])
+    hex::encode(&hash.finalize()[..BYTES])
 }
 
 /// The hash of a secret, as the cluster stores it.
 pub(crate) fn hash(secret: &str) -> String {
-    hexadecimal(&Sha256::digest(secret.as_bytes()))
+    hex::encode(Sha256::digest(secret.as_bytes()))
 }
 
 /// A new key: its id, and the whole key, which only its user gets.

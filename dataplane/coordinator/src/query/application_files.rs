@@ -2,7 +2,7 @@
 
 use crate::query::reader::{ClusterReader, Fetched};
 use parking_lot::Mutex;
-use phoenixmldb_access::{Call, hexadecimal};
+use phoenixmldb_access::Call;
 use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_protocol::trees::unreadable;
 use phoenixmldb_types::xquery_module::STATIC_CONTAINER;
@@ -54,7 +54,7 @@ impl ApplicationFiles {
         let fetched = reader.runtime.block_on(Box::pin(fetch(reader, &document)));
         let bytes = fetched.map_err(|error| reader.query_error(error))?.ok_or_else(missing)?;
         // The approval of the files covers their hashes, and anybody who may write the container can replace a document.
-        if !document.ends_with(&hexadecimal(digest(&SHA256, &bytes).as_ref())) {
+        if !document.ends_with(&hex::encode(digest(&SHA256, &bytes))) {
             let message = format!(
                 "the file {} has been replaced since it was deployed; delete {STATIC_CONTAINER}/{document}, and \
                  deploy again",

@@ -8,7 +8,7 @@ use crate::limits::{APPLICATION_FILES_MAX, FILE_PATH_BYTES_MAX, SOURCE_BYTES_MAX
 use crate::memory::too_large;
 use crate::parameters::quoted;
 use bytes::Bytes;
-use phoenixmldb_access::{hexadecimal, names};
+use phoenixmldb_access::names;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{self, ApplicationFile, ContainerRules};
 use phoenixmldb_types::connection::normalize_origin;
@@ -141,7 +141,7 @@ fn checked(file: ApplicationFile) -> Result<File, Problem> {
         let message = format!("{} is not a relative path of up to {FILE_PATH_BYTES_MAX} bytes", quoted(&path));
         return Err(Problem::invalid(message).help("separate its parts with /, and leave out . and .."));
     }
-    let computed = content.as_ref().map(|content| hexadecimal(&Sha256::digest(content)));
+    let computed = content.as_ref().map(|content| hex::encode(Sha256::digest(content)));
     let sha256 = sha256.to_ascii_lowercase();
     let problem = match &computed {
         Some(computed) if !sha256.is_empty() && *computed != sha256 => {

@@ -2,7 +2,6 @@
 
 use super::folder::{File, Folder, media_type_of};
 use crate::write_id;
-use phoenixmldb_access::hexadecimal;
 use phoenixmldb_proto::v1::{ContainerRules, RulesChange, SetRulesRequest};
 use phoenixmldb_xdm::input::decode_text;
 use prost::Message;
@@ -35,7 +34,7 @@ impl Schemas {
     pub(super) fn digest(&self) -> Option<String> {
         let rules = self.rules.as_ref()?.encode_to_vec();
         let files = self.files.iter().flat_map(|(name, file)| [name.as_bytes(), file.sha256.as_bytes()]);
-        Some(hexadecimal(&write_id::digest(files.chain([&rules[..]]))))
+        Some(hex::encode(write_id::digest(files.chain([&rules[..]]))))
     }
 
     /// Needs the content of the files.

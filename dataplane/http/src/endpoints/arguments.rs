@@ -8,7 +8,6 @@ use crate::parameters::{quoted, similar, suggest};
 use crate::variables::{UNTYPED, typed};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use phoenixmldb_access::hexadecimal;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{TypedValue, Variable};
 use phoenixmldb_xquery::web::Request;
@@ -113,7 +112,7 @@ fn of_bytes(parameter: &Parameter, bytes: &[u8], kind: &ContentType, is_function
             typed(binary_type, decode_text(bytes, kind)?)
         }
         "xs:base64Binary" => binary(),
-        "xs:hexBinary" => typed("xs:hexBinary", hexadecimal(bytes)),
+        "xs:hexBinary" => typed("xs:hexBinary", hex::encode(bytes)),
         node @ ("document-node()" | "element()") => typed(node, decode_text(bytes, kind)?),
         _ if !parameter.is_untyped() => typed(wire_type(parameter), decode_text(bytes, kind)?),
         _ if kind.is_json() => typed("json", decode_text(bytes, kind)?),

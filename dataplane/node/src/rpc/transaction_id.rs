@@ -5,7 +5,6 @@
 //! its id.
 
 use super::wire::invalid;
-use phoenixmldb_access::hexadecimal;
 use phoenixmldb_types::{Access, NodeName, TxnHandle};
 use sha2::{Digest, Sha256};
 use tonic::Status;
@@ -28,7 +27,7 @@ fn proof(access: &Access, handle: TxnHandle, user: Option<&str>) -> Option<Strin
     hash.update([0, u8::from(user.is_some())]);
     hash.update(handle.0.0.to_be_bytes());
     hash.update(user.unwrap_or_default().as_bytes());
-    Some(hexadecimal(&hash.finalize()[..8]))
+    Some(hex::encode(&hash.finalize()[..8]))
 }
 
 /// The id that the caller who has begun a transaction gets for all its other calls.

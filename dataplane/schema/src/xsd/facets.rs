@@ -33,7 +33,7 @@ pub(super) fn split_pattern(restriction: &Element) -> Option<(Element, Split)> {
     let only = patterns.next().filter(|_| patterns.next().is_none())?;
     let Split { shape, length } = split(&translated(&only).ok()??)?;
     // Different patterns can share a half. A mark that matches nothing lets a message quote the right original.
-    let mark: String = only.attribute("value")?.bytes().map(|byte| format!("{byte:02x}")).collect();
+    let mark = hex::encode(only.attribute("value")?);
     let [shape, length] = [shape, length].map(|half| format!("(?:{half}(?:{mark}){{0}})"));
     Some((only, Split { shape, length }))
 }

@@ -11,7 +11,6 @@ use crate::variables::typed;
 use crate::write_id;
 use axum::http::{StatusCode, header};
 use axum::response::Response;
-use phoenixmldb_access::hexadecimal;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{Variable, WriteId};
 use phoenixmldb_types::Code;
@@ -67,7 +66,7 @@ fn digest(endpoint: &Endpoint, request: &Request, is_anonymous: bool) -> Option<
     let parts: Vec<_> = parameters.chain(cookies).chain(headers).flat_map(|(name, value)| [name, value]).collect();
     (endpoint.reads_request || !parts.is_empty()).then(|| Variable {
         name: REQUEST_DIGEST.to_owned(),
-        values: vec![typed("", hexadecimal(&write_id::digest(parts)))],
+        values: vec![typed("", hex::encode(write_id::digest(parts)))],
     })
 }
 
