@@ -2,11 +2,11 @@
 
 use crate::controller::Controller;
 use crate::heartbeats::{Health, Heartbeats};
-use crate::limits::{ACCESS_KNOWN_MS_MAX, HEARTBEAT_POLL_MS};
+use crate::limits::ACCESS_KNOWN_MS_MAX;
+use crate::polling::poll_heartbeats;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_state::{AccessChange, ClusterState, Command};
 use phoenixmldb_types::{NodeName, boxed};
-use std::time::Duration;
 
 /// The nodes that have not said yet that they know this version of the cluster map.
 fn behind<'a>(state: &'a ClusterState, heartbeats: &Heartbeats, version: u64) -> Vec<&'a NodeName> {
@@ -29,19 +29,13 @@ impl Controller {
 
     /// Waits until the healthy nodes have this version of the cluster map. Returns the nodes that do not have it.
     pub(crate) async fn wait_until_known(&self, version: u64) -> Vec<NodeName> {
-        let deadline = tokio::time::Instant::now() + Duration::from_millis(ACCESS_KNOWN_MS_MAX);
-        loop {
+        let observe = || -> (Vec<NodeName>, bool) {
             let state = self.state.borrow().clone();
-            let (behind, is_awaited) = {
-                let (heartbeats, now) = (self.heartbeats.lock(), self.clock.monotonic());
-                let behind = behind(&state, &heartbeats, version);
-                let is_awaited = behind.iter().any(|name| heartbeats.health(name, now) == Health::Healthy);
-                (behind.into_iter().cloned().collect(), is_awaited)
-            };
-            if !is_awaited || tokio::time::Instant::now() >= deadline {
-                return behind;
-            }
-            tokio::time::sleep(Duration::from_millis(HEARTBEAT_POLL_MS)).await;
-        }
+            let (heartbeats, now) = (self.heartbeats.lock(), self.clock.monotonic());
+            let behind = behind(&state, &heartbeats, version);
+            let is_awaited = behind.iter().any(|name| heartbeats.health(name, now) == Health::Healthy);
+            (behind.into_iter().cloned().collect(), is_awaited)
+        };
+        poll_heartbeats(ACCESS_KNOWN_MS_MAX, observe, |(_, is_awaited)| !is_awaited).await.0
     }
 }

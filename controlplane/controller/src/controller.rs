@@ -6,13 +6,13 @@ use crate::cluster_view::{Viewpoint, snapshot};
 use crate::failed_moves::FailedMoves;
 use crate::heartbeats::{Heartbeat, Heartbeats};
 use crate::limits::{
-    HEARTBEAT_POLL_MS, HEARTBEAT_WAIT_MS, LEADER_SEARCH_MS, OPERATION_STEPS_MAX, SHARED_VIEW_AGE_MS_MAX,
-    SMALL_CLUSTER_NODES_MAX,
+    HEARTBEAT_WAIT_MS, LEADER_SEARCH_MS, OPERATION_STEPS_MAX, SHARED_VIEW_AGE_MS_MAX, SMALL_CLUSTER_NODES_MAX,
 };
 use crate::machine::ControlMachine;
 use crate::membership::{Member, Membership};
 use crate::operations::{Operations, operations};
 use crate::peers::Dialer;
+use crate::polling::poll_heartbeats;
 use crate::postponed::PostponedRebuilds;
 use crate::problems::Observations;
 use crate::quorum_loss::check_not_abandoned;
@@ -295,7 +295,6 @@ impl Controller {
     /// show all nodes as unknown.
     #[boxed]
     pub async fn wait_for_heartbeats(&self) {
-        let deadline = tokio::time::Instant::now() + Duration::from_millis(HEARTBEAT_WAIT_MS);
         let is_old = || {
             let term = self.heartbeats_term.load(Ordering::Acquire);
             self.group.leadership().is_some_and(|token| token.term != term)
@@ -306,9 +305,7 @@ impl Controller {
             let is_new = heartbeats.age(self.clock.monotonic()) < Duration::from_millis(HEARTBEAT_WAIT_MS);
             is_new && state.nodes.keys().any(|name| heartbeats.get(name).is_none())
         };
-        while (is_old() || is_incomplete()) && tokio::time::Instant::now() < deadline {
-            tokio::time::sleep(Duration::from_millis(HEARTBEAT_POLL_MS)).await;
-        }
+        poll_heartbeats(HEARTBEAT_WAIT_MS, || is_old() || is_incomplete(), |is_awaited| !is_awaited).await;
     }
 
     /// The cluster as this node sees it; complete only on the leader.

@@ -90,6 +90,7 @@ mod mover;
 mod operations;
 pub mod peers;
 mod pins;
+mod polling;
 mod postponed;
 pub mod problems;
 mod quorum_loss;

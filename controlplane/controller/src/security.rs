@@ -1,15 +1,14 @@
 //! How closed the cluster is, and what is in the way of closing it further.
 
 use crate::controller::Controller;
-use crate::limits::{CERTIFICATE_WAIT_MS, HEARTBEAT_POLL_MS};
+use crate::limits::CERTIFICATE_WAIT_MS;
+use crate::polling::poll_heartbeats;
 use crate::security_view::view;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{NodeCertificate, SecurityView};
 use phoenixmldb_state::{ClusterState, Command, NodeSecurityStep};
 use phoenixmldb_types::{Code, Feature, SecurityLevel, boxed};
 use std::collections::BTreeSet;
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
 
 fn check_encryption_level(level: SecurityLevel) -> Result<(), PublicError> {
     if level == SecurityLevel::Login {
@@ -38,13 +37,7 @@ impl Controller {
 
     /// As [`Self::check_certificates`]. A node that has just got its certificate may not have reported it yet.
     async fn wait_for_certificates(&self, state: &ClusterState) -> Result<(), PublicError> {
-        let deadline = Instant::now() + Duration::from_millis(CERTIFICATE_WAIT_MS);
-        loop {
-            match self.check_certificates(state) {
-                Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(HEARTBEAT_POLL_MS)).await,
-                checked => return checked,
-            }
-        }
+        poll_heartbeats(CERTIFICATE_WAIT_MS, || self.check_certificates(state), Result::is_ok).await
     }
 
     /// Error: a node may still need the older of two authorities, which counts no more after another change.
