@@ -48,8 +48,7 @@ async fn purged_text_leaves_all_files_even_of_a_node_that_was_down() {
     }
     load(&servers.client, "gone", [document(NAME, "<p>number 1</p>")]).await;
     let failed = run(&["index", "create", "gone", "once: p", "--unique"]);
-    let pairs = [format!("{NAME} has the same value as 1"), format!("1 has the same value as {NAME}")];
-    assert!(pairs.iter().any(|pair| String::from_utf8_lossy(&failed.stderr).contains(pair)), "{failed:?}");
+    assert!(String::from_utf8_lossy(&failed.stderr).contains(&format!("{NAME} has the same value as 1")), "{failed:?}");
     assert!(quote(&at[0], "people", KEYS[0]).await.body.contains(DOCUMENT));
     assert!(quote(&at[0], "kept", KEYS[1]).await.body.contains(KEPT));
     until("the columns are built", || async {

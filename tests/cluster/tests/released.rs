@@ -255,9 +255,7 @@ async fn a_rebuild_outlasts_the_restart_of_every_node(client: &Client, cluster: 
 /// Two documents of `people` have different arrays with one item in common.
 async fn a_violated_unique_index_hides_nothing_and_stays_enforced(client: &Client, at: &[String]) {
     let index = client.list_indexes("people").await.unwrap().remove(0);
-    // Their shards are built in parallel, so either of them can be the first.
-    let pairs = ["2.json has the same value as 1.json", "1.json has the same value as 2.json"];
-    assert!(index.enforced && pairs.iter().any(|pair| index.failure.contains(pair)), "{index:?}");
+    assert!(index.enforced && index.failure.contains("2.json has the same value as 1.json"), "{index:?}");
     let listed = cli(at, &["index", "ls", "people"]);
     assert!(String::from_utf8_lossy(&listed.stderr).contains("index rebuild people mails"), "{listed:?}");
     for duplicate in [r#"{"mails": "bob@x"}"#, r#"{"mails": ["new@x", "shared@x"]}"#] {

@@ -19,6 +19,7 @@ pub(crate) mod claims;
 pub(crate) mod entry;
 mod lookup;
 mod page;
+mod rejection;
 mod survey;
 
 pub use build::{DirectoryDuties, DirectoryJob};

@@ -3,6 +3,7 @@
 use super::budget::EntryBudget;
 use super::claims::{Claimed, Found};
 use super::entry::{EntryChange, Wanted, hash_of};
+use super::rejection::{Rejection, describe};
 use crate::coordinator::Coordinator;
 use crate::documents::read_batch::Located;
 use crate::documents::request::DocumentInfo;
@@ -33,7 +34,7 @@ pub(crate) struct PageSurvey {
     /// The documents that lack an entry.
     pub(crate) unentered: BTreeSet<DocumentName>,
     /// The documents that an index rejects, each with the reason.
-    pub(crate) rejected: BTreeMap<DocumentName, String>,
+    pub(crate) rejected: BTreeMap<DocumentName, Rejection>,
     /// The last name, if more follow.
     pub(crate) end: Option<DocumentName>,
 }
@@ -80,21 +81,22 @@ impl Coordinator {
         // A failed directory keeps its entries, but only a maintained one is surveyed.
         let mut surveyed = container.clone();
         surveyed.index_changes.directories = vec![ValueDirectory { state: DirectoryState::Building, ..failed.clone() }];
-        let mut examples = Vec::new();
+        let mut rejected = Vec::new();
         let search = async {
             let mut after = None;
             loop {
                 let at = self.now(deadline.saturating_duration_since(Instant::now())).await?;
                 let survey = self.survey_values(&surveyed, &|_| true, after.as_ref(), at, deadline).await?;
-                let found = survey.rejected.into_iter().map(|(name, fault)| format!("{name} {fault}"));
-                examples.extend(found.take(wanted - examples.len()));
+                rejected.extend(survey.rejected.into_iter().take(wanted - rejected.len()));
                 after = survey.end;
-                if after.is_none() || examples.len() == wanted {
+                if after.is_none() || rejected.len() == wanted {
                     return Ok::<_, CoordinatorError>(());
                 }
             }
         };
-        if !matches!(tokio::time::timeout_at(deadline, search).await, Ok(Ok(()))) {
+        let is_finished = matches!(tokio::time::timeout_at(deadline, search).await, Ok(Ok(())));
+        let mut examples = describe(rejected);
+        if !is_finished {
             let list = format!("phoenixmldb-cluster index ls {} --timeout 10m", container.name);
             examples.push(format!("the search for them did not finish; to search longer: {list}"));
         } else if examples.is_empty() {
@@ -266,7 +268,8 @@ impl Coordinator {
     ) -> Result<PageSurvey> {
         let mut survey = PageSurvey::default();
         for (stored, claimed) in documents.iter().zip(claims) {
-            survey.rejected.extend(claimed.faults.iter().map(|(_, fault)| (stored.name.clone(), fault.clone())));
+            let faults = claimed.faults.iter().map(|(_, fault)| Rejection::Fault(fault.clone()));
+            survey.rejected.extend(faults.map(|fault| (stored.name.clone(), fault)));
         }
         let all = Vec::from_iter(claims.iter().flat_map(|claimed| &claimed.values));
         let found = self.verified_entries(&all, at, deadline).await?;
@@ -281,7 +284,7 @@ impl Coordinator {
                 survey.missing.push(wanted.put_as(name.clone()));
                 survey.unentered.insert(holder);
             } else {
-                survey.rejected.insert(wanted.document.clone(), format!("has the same value as {holder}"));
+                survey.rejected.insert(wanted.document.clone(), Rejection::Duplicate { entry: name.clone(), holder });
             }
         }
         Ok(survey)
