@@ -6,11 +6,13 @@ struct Module {
     prefixes: &'static [&'static str],
     /// The advice for functions that have none of their own.
     advice: &'static str,
-    /// Local names, separated by spaces, and their equivalent.
-    functions: &'static [(&'static str, &'static str)],
+    functions: Equivalents,
 }
 
-const NONE: &str = "there is no equivalent";
+/// Names, separated by spaces, and their equivalent. A `*` in a name stands for any text.
+pub(crate) type Equivalents = &'static [(&'static str, &'static str)];
+
+pub(crate) const NONE: &str = "there is no equivalent";
 const JAVA: &str = "java";
 const GUIDE: &str = "see \"Migrating from BaseX or eXist-db\" in the manual";
 
@@ -281,11 +283,13 @@ fn module(prefix: &str) -> Option<&'static Module> {
     MODULES.iter().find(|module| module.prefixes.contains(&prefix))
 }
 
-impl Module {
-    fn equivalent(&self, local: &str) -> Option<&'static str> {
-        let found = self.functions.iter().find(|(names, _)| names.split(' ').any(|name| name == local));
-        found.map(|(_, advice)| *advice)
-    }
+/// The equivalent in the first row that has the name.
+pub(crate) fn equivalent(rows: Equivalents, name: &str) -> Option<&'static str> {
+    let matches = |pattern: &str| match pattern.split_once('*') {
+        Some((start, end)) => name.strip_prefix(start).is_some_and(|rest| rest.ends_with(end)),
+        None => pattern == name,
+    };
+    rows.iter().find(|(names, _)| names.split(' ').any(matches)).map(|(_, advice)| *advice)
 }
 
 /// What to append to an error about a module. `None` if the module is not known.
@@ -300,13 +304,14 @@ pub(crate) fn module_advice(prefix: &str) -> Option<String> {
 pub(crate) fn function_advice(prefix: &str, local: &str) -> Option<String> {
     let module = module(prefix)?;
     // These prefixes are ours too, so a name is more likely misspelled unless they have it.
-    let advice = module.equivalent(local).or((!["ft", "request", "web"].contains(&prefix)).then_some(module.advice))?;
+    let advice = equivalent(module.functions, local)
+        .or((!["ft", "request", "web"].contains(&prefix)).then_some(module.advice))?;
     Some(format!("; if this is {prefix}:{local} of BaseX or eXist-db: {advice}; {GUIDE}"))
 }
 
 /// What to write instead of a function of another product.
 pub(crate) fn replacement(prefix: &str, local: &str) -> &'static str {
-    module(prefix).map_or(NONE, |module| module.equivalent(local).unwrap_or(module.advice))
+    module(prefix).map_or(NONE, |module| equivalent(module.functions, local).unwrap_or(module.advice))
 }
 
 #[cfg(test)]

@@ -5,8 +5,9 @@ use crate::fault::guarded;
 use crate::foreign::{self, UNSUPPORTED};
 use crate::interface::Interface;
 use crate::limits::SURVEY_FINDINGS_MAX;
+use crate::marklogic;
 use crate::stack::for_tree;
-use crate::syntax::ast::{Annotation, AnnotationValue, DeclarationKind, ExprKind, Module, Span};
+use crate::syntax::ast::{Annotation, AnnotationValue, DeclarationKind, ExprKind, Module, ModuleKind, Span};
 use crate::syntax::{locate, normalize_lines};
 use phoenixmldb_xdm::error::{Error, Location, fail};
 
@@ -69,18 +70,37 @@ fn conventions(module: &Module, context: &StaticContext) -> Vec<Error> {
     found
 }
 
+/// Valid XQuery that does something else in MarkLogic.
+fn marklogic_conventions(module: &Module, context: &StaticContext, is_for_marklogic: bool) -> Vec<Error> {
+    let warning = |span: Span, message: String| *fail(UNSUPPORTED, message).at(span.start, span.end);
+    let mut found = Vec::new();
+    if let ModuleKind::Library { uri, span, .. } = &module.kind {
+        found.extend(marklogic::rest_extension(uri).map(|advice| warning(*span, advice.to_owned())));
+    }
+    for (name, _) in module.calls().filter(|_| is_for_marklogic) {
+        if let Some(difference) = marklogic::difference(name, context) {
+            found.push(warning(name.span, format!("{name} differs from MarkLogic: {difference}")));
+        }
+    }
+    found
+}
+
 impl Survey {
     /// Surveys a main or library module. Errors within the modules that it imports are not reported.
     pub fn of(text: &str, resolver: &dyn Resolver) -> Self {
         let text = normalize_lines(text);
-        let mut errors = Vec::new();
+        let mut errors: Vec<Error> = Vec::new();
+        let mut is_for_marklogic = false;
         let interface = guarded(|| {
             let (module, context) = for_tree(|| crate::compile::survey(&text, resolver, &mut errors))?;
+            // MarkLogic needs no version declaration, so any of its extensions identifies its code.
+            is_for_marklogic = errors.iter().any(|error| error.message.contains(" of MarkLogic"));
+            errors.extend(marklogic_conventions(&module, &context, is_for_marklogic));
             errors.extend(conventions(&module, &context));
             Interface::declared(&module, &text)
         });
         let interface = interface.map_err(|error| errors.push(*error)).unwrap_or_default();
-        if text.contains("exist-db.org") {
+        if is_for_marklogic || text.contains("exist-db.org") {
             let hint = format!("; for BaseX code, {}", foreign::USE_DIALECT);
             errors.iter_mut().for_each(|error| error.message = error.message.replace(&hint, ""));
         }

@@ -12,6 +12,7 @@ mod hostile;
 mod json;
 mod json_updates;
 mod key_errors;
+mod marklogic;
 mod memory;
 mod mutations;
 mod numbers;

@@ -324,7 +324,8 @@ fn full_text_searches_survive_mutation() {
 fn the_basex_dialect_and_surveys_survive_mutation() {
     let module = "module namespace m = 'urn:m';\nimport module 'urn:n';\ndeclare variable $m:v { 1 };\n\
                   declare %a:b updating function m:f($a) { update insert <a/> into $a };\ndeclare option a:b 'c';";
-    let seeds: Vec<&str> = crate::basex::cases().map(|(query, _)| query).chain([module; 20]).collect();
+    let seeds: Vec<&str> =
+        crate::basex::cases().map(|(query, _)| query).chain([module, crate::marklogic::LIBRARY].repeat(20)).collect();
     let pieces =
         ["?:", "??", "!!", " update ", " otherwise ", "`", "{", "}", "fn", "\ndeclare ", ";", "(:", "é", "#1", "?"];
     fuzz("basex", &seeds, &pieces, |text| {

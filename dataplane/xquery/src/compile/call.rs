@@ -4,12 +4,12 @@ use super::plan::{FunctionPlan, FunctionRef, Op, OpenArgs, Plan};
 use super::{Compiler, builtins, types};
 use crate::context::Dialect;
 use crate::context::{DATABASE_NAMESPACE, FN_NAMESPACE, FULL_TEXT_NAMESPACE, StaticContext, XQUERY_NAMESPACE};
-use crate::foreign;
 use crate::functions::fulltext::takes_options;
 use crate::syntax::WITH_OPTIONS;
 use crate::syntax::ast::{self, Argument, ArrowTarget, Expr, Span};
+use crate::{foreign, marklogic};
 use phoenixmldb_xdm::atomic::SCHEMA_NAMESPACE;
-use phoenixmldb_xdm::error::{Cause, ERROR_NAMESPACE, Result, fail};
+use phoenixmldb_xdm::error::{Cause, ERROR_NAMESPACE, Error, Result, fail};
 use phoenixmldb_xdm::{AtomicType, QName, Sequence};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -123,14 +123,25 @@ impl Compiler {
         })
     }
 
+    /// The error for a name that does not resolve, if MarkLogic has it.
+    fn marklogic_error(&self, code: &'static str, name: &ast::Name) -> Option<Box<Error>> {
+        let mut message = marklogic::unknown_function(name, &self.context)?;
+        message.extend(self.findings.is_none().then(|| format!("; {}", marklogic::GUIDE)));
+        Some(fail(code, message).at(name.span.start, name.span.end))
+    }
+
     /// Finds the function with a name and arity. Error: XPST0017.
     pub(super) fn function_ref(&mut self, name: &ast::Name, arity: usize) -> Result<FunctionRef> {
         let context = self.context();
         if let ast::Qualifier::Prefix(prefix) = &name.qualifier
             && context.namespace(prefix).is_none()
-            && let Some(advice) = self.advice(prefix, &name.local)
         {
-            return Err(types::unbound(prefix, &advice).at(name.span.start, name.span.end));
+            if let Some(error) = self.marklogic_error("XPST0081", name) {
+                return Err(error);
+            }
+            if let Some(advice) = self.advice(prefix, &name.local) {
+                return Err(types::unbound(prefix, &advice).at(name.span.start, name.span.end));
+            }
         }
         let resolved = types::resolve(name, &context.default_function_namespace, &context)?;
         if resolved.uri == FN_NAMESPACE && arity == 0 && matches!(&*resolved.local, "position" | "last") {
@@ -153,6 +164,9 @@ impl Compiler {
             return Ok(FunctionRef::Builtin(builtin, arity, context));
         }
         let known = builtins::exists(&resolved) || self.functions.keys().any(|(other, _)| *other == resolved);
+        if !known && let Some(error) = self.marklogic_error("XPST0017", name) {
+            return Err(error);
+        }
         let what = if known {
             format!("does not accept {arity} argument{}", if arity == 1 { "" } else { "s" })
         } else {

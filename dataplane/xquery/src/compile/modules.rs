@@ -14,6 +14,7 @@ use crate::basex;
 use crate::context::{Options, REST_NAMESPACE, Resolver, StaticContext};
 use crate::foreign;
 use crate::functions::collation;
+use crate::marklogic;
 use crate::stack::for_tree;
 use crate::syntax::ast::{self, DeclarationKind as D, Module, ModuleKind};
 use crate::syntax::{Directive, locate, parse_module};
@@ -104,6 +105,7 @@ impl Source {
             Err(error) => error,
         };
         error.message.extend(foreign::prefix_of(name).and_then(foreign::module_advice));
+        error.message.extend(marklogic::module_advice(name, &import.locations));
         Err(error)
     }
 

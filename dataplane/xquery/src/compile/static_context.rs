@@ -3,6 +3,7 @@
 use super::types;
 use crate::context::{DecimalFormat, OUTPUT_NAMESPACE, Options, StaticContext, XQUERY_NAMESPACE};
 use crate::functions::collation;
+use crate::marklogic;
 use crate::syntax::ast::{
     self, DecimalFormatProperty as Property, DeclarationKind as D, EmptyOrder, Module, ModuleKind,
 };
@@ -99,7 +100,10 @@ pub(crate) fn build_context(module: &Module, options: &Options) -> Result<(Stati
 }
 
 fn option(name: &ast::Name, value: &Str, module: &Module, context: &mut StaticContext) -> Result<()> {
-    let name = types::resolve(name, XQUERY_NAMESPACE, context)?;
+    let name = types::resolve(name, XQUERY_NAMESPACE, context).map_err(|mut error| {
+        error.message = marklogic::unknown_option(name).unwrap_or(error.message);
+        error
+    })?;
     if name.uri != OUTPUT_NAMESPACE {
         return Ok(());
     }

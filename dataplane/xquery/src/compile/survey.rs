@@ -3,11 +3,12 @@
 use super::Compiler;
 use super::modules::{Source, module_context};
 use crate::context::{Options, Resolver, StaticContext};
-use crate::foreign;
 use crate::limits::SURVEY_FINDINGS_MAX;
 use crate::syntax::ast::{DeclarationKind, Module};
 use crate::syntax::parse_leniently;
+use crate::{foreign, marklogic};
 use phoenixmldb_xdm::error::{Cause, Error, Result};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 impl Compiler {
@@ -15,6 +16,20 @@ impl Compiler {
     pub(super) fn tolerate(&mut self, error: Box<Error>) -> Result<()> {
         let Some(findings) = &mut self.findings else { return Err(error) };
         findings.extend((findings.len() < SURVEY_FINDINGS_MAX).then_some(*error));
+        Ok(())
+    }
+
+    /// Records the calls of MarkLogic that were not compiled, because an expression around them has an error.
+    fn add_hidden_calls(&mut self, module: &Module) -> Result<()> {
+        let reported: HashSet<(u32, u32)> = self.findings.iter().flatten().filter_map(|error| error.span).collect();
+        for (name, arity) in module.calls() {
+            if !reported.contains(&(name.span.start, name.span.end))
+                && marklogic::unknown_function(name, &self.context).is_some()
+                && let Err(error) = self.function_ref(name, arity)
+            {
+                self.tolerate(error.at(name.span.start, name.span.end))?;
+            }
+        }
         Ok(())
     }
 }
@@ -88,6 +103,7 @@ pub(crate) fn survey(
         compiled.or_else(|error| compiler.tolerate(error.at(declaration.span.start, declaration.span.end)))?;
     }
     own.module.body().map(|body| compiler.standalone(body)).transpose()?;
+    compiler.add_hidden_calls(&own.module)?;
     let uses_missing = |error: &Error| {
         let Some(Cause::Undeclared(name)) = &error.cause else { return false };
         name.split_once(':').is_some_and(|(prefix, _)| missing.iter().any(|it| it == prefix))

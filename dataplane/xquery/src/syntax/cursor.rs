@@ -334,7 +334,8 @@ impl<'a> Cursor<'a> {
                 value.ok_or_else(|| self.error("XQST0090", format!("\"&{name};\" is not a valid XML character")))?
             }
             (None, None) => {
-                return Err(self.error("XPST0003", format!("\"&{name};\" is not a predefined entity reference")));
+                self.tolerate(self.error("XPST0003", format!("\"&{name};\" is not a predefined entity reference")))?;
+                char::REPLACEMENT_CHARACTER
             }
         };
         self.pos += end + 1;

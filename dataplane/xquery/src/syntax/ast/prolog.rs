@@ -1,6 +1,6 @@
 //! Modules, prologs and declarations as written (XQuery 3.1 §4).
 
-use super::{Annotation, EmptyOrder, Expr, ItemType, Name, SequenceType, Span};
+use super::{Annotation, ArrowTarget, EmptyOrder, Expr, ExprKind, ItemType, Name, SequenceType, Span};
 use phoenixmldb_xdm::Str;
 
 /// A main or library module.
@@ -31,6 +31,16 @@ impl Module {
         });
         let mut waiting: Vec<&Expr> = declared.chain(self.body()).collect();
         std::iter::from_fn(move || waiting.pop().inspect(|expr| waiting.extend(expr.operands())))
+    }
+
+    /// The name and arity in each of its static calls and function references.
+    pub(crate) fn calls(&self) -> impl Iterator<Item = (&Name, usize)> {
+        self.expressions().filter_map(|expr| match &expr.kind {
+            ExprKind::Call { name, args } => Some((name, args.len())),
+            ExprKind::Arrow { target: ArrowTarget::Name(name), args, .. } => Some((name, args.len() + 1)),
+            ExprKind::FunctionRef { name, arity } => Some((name, arity.parse().ok()?)),
+            _ => None,
+        })
     }
 
     /// The body of a main module; `None` for a library module.

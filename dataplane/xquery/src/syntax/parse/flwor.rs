@@ -284,6 +284,10 @@ impl Cursor<'_> {
         let body = Box::new(self.enclosed()?);
         let mut catches = Vec::new();
         while self.eat_word("catch")? {
+            if self.sees_all(&["(", "$"])? {
+                catches.push(self.catch_with_variable()?);
+                continue;
+            }
             let mut errors: Vec<NameTest> = Vec::new();
             loop {
                 self.space()?;

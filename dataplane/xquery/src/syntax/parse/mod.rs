@@ -12,6 +12,7 @@ mod construct;
 mod expr;
 mod flwor;
 mod fulltext;
+mod marklogic;
 mod path;
 mod primary;
 mod prolog;

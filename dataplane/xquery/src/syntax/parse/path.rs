@@ -118,7 +118,10 @@ impl Cursor<'_> {
         self.pos = after_word;
         let whole_word = word != "Q" || self.byte() != b'{';
         self.pos = start;
-        if whole_word && self.begins_primary(word)? || self.parses_extensions() && self.sees_extended_keyword()? {
+        if whole_word && self.begins_primary(word)?
+            || self.parses_extensions() && self.sees_extended_keyword()?
+            || self.sees_marklogic_constructor()?.is_some()
+        {
             return Ok(None);
         }
         let Some(test) = self.name_test()? else { return Ok(None) };
@@ -154,7 +157,13 @@ impl Cursor<'_> {
             "namespace" if self.xpath_span.is_some() => Axis::Namespace,
             "namespace" => {
                 self.pos = start;
-                return Err(self.error("XQST0134", "XQuery does not support the namespace axis"));
+                self.tolerate(self.error("XQST0134", "XQuery does not support the namespace axis"))?;
+                self.ncname()?;
+                Axis::Child
+            }
+            "property" if self.xpath_span.is_none() => {
+                self.marklogic_syntax(start, "the axis property", "use dbxml:metadata()")?;
+                Axis::Child
             }
             other => {
                 self.pos = start;

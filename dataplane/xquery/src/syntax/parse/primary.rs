@@ -58,6 +58,9 @@ impl Cursor<'_> {
         {
             return Ok(Expr::new(kind, self.span(start)));
         }
+        if let Some(kind) = self.marklogic_constructor()? {
+            return Ok(Expr::new(kind, self.span(start)));
+        }
         let kind = match self.byte() {
             b'0'..=b'9' => self.number()?,
             b'.' if self.byte_at(1).is_ascii_digit() => self.number()?,

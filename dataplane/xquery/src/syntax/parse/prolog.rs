@@ -44,16 +44,26 @@ impl Cursor<'_> {
             self.module_end().or_else(|error| self.tolerate(error))?;
             return Ok(Module { version, kind: ModuleKind::Library { prefix, uri, span }, prolog });
         }
-        let prolog = self.prolog()?;
-        let body = if self.at_end() && self.has_findings_beyond(0) {
-            Expr::empty(self.span(self.pos))
-        } else {
-            self.body_or_nothing(|this| this.expr().and_then(|body| this.module_end().map(|()| body)))?
-        };
+        let mut prolog = self.prolog()?;
+        let body = self.main_body()?;
+        let body = self.further_statements(body, &mut prolog)?;
         Ok(Module { version, kind: ModuleKind::Main(body), prolog })
     }
 
-    fn version(&mut self) -> Result<Option<VersionDecl>> {
+    pub(super) fn main_body(&mut self) -> Result<Expr> {
+        if self.at_end() && self.has_findings_beyond(0) {
+            return Ok(Expr::empty(self.span(self.pos)));
+        }
+        self.body_or_nothing(|this| {
+            let body = this.expr()?;
+            if !this.sees_further_statement()? {
+                this.module_end()?;
+            }
+            Ok(body)
+        })
+    }
+
+    pub(super) fn version(&mut self) -> Result<Option<VersionDecl>> {
         let mut declared = VersionDecl { version: None, encoding: None };
         let is_version = self.sees_all(&["xquery", "version"])?;
         if !is_version && !self.sees_all(&["xquery", "encoding"])? {
@@ -70,6 +80,13 @@ impl Cursor<'_> {
             let version = self.string()?;
             if version == "4.0" && self.parses_extensions() {
                 self.extended("XQuery 4.0", "version 3.1")?;
+            } else if version == "1.0-ml" {
+                let message = "version 1.0-ml is the dialect of MarkLogic; write xquery version \"3.1\"";
+                self.tolerate(self.error("XQST0031", message))?;
+            } else if version == "0.9-ml" {
+                // Its prolog has another grammar, so a survey would list little but syntax errors.
+                let message = "version 0.9-ml is an old dialect of MarkLogic; convert the module to 1.0-ml first";
+                return Err(self.error("XQST0031", message));
             } else if !matches!(&*version, "1.0" | "3.0" | "3.1") {
                 return Err(self.error(
                     "XQST0031",
@@ -92,7 +109,7 @@ impl Cursor<'_> {
         Ok(Some(declared))
     }
 
-    fn prolog(&mut self) -> Result<Vec<Declaration>> {
+    pub(super) fn prolog(&mut self) -> Result<Vec<Declaration>> {
         let mut prolog: Vec<Declaration> = Vec::new();
         let mut seen: Vec<String> = Vec::new();
         let mut second_part = false;
@@ -171,6 +188,7 @@ impl Cursor<'_> {
                         | "variable"
                         | "function"
                         | "updating"
+                        | "private"
                         | "option"
                 );
         }
@@ -239,6 +257,10 @@ impl Cursor<'_> {
             }
             "variable" | "function" | "updating" => {
                 self.pos = start;
+                (self.annotated()?, None)
+            }
+            "private" => {
+                self.marklogic_syntax(start, "declare private", "write declare %private")?;
                 (self.annotated()?, None)
             }
             "option" => {

@@ -8,7 +8,7 @@ use phoenixmldb_xdm::error::{Error, Result};
 
 impl Cursor<'_> {
     /// Records an error in a survey, and otherwise fails with it.
-    pub(super) fn tolerate(&mut self, error: Box<Error>) -> Result<()> {
+    pub(in crate::syntax) fn tolerate(&mut self, error: Box<Error>) -> Result<()> {
         match &mut self.findings {
             Some(findings) if findings.len() < SURVEY_FINDINGS_MAX => findings.push(*error),
             _ => return Err(error),

@@ -106,6 +106,9 @@ impl Cursor<'_> {
             return Ok(ItemType::Kind(test));
         }
         let name = self.name()?;
+        if let Some(item) = self.marklogic_type(&name)? {
+            return Ok(item);
+        }
         if self.sees("(")? && !self.sees("(:")? && name.qualifier == Qualifier::None {
             return Err(self.expected("a type"));
         }
