@@ -78,10 +78,6 @@ fn masked(output: &str) -> Vec<String> {
             // The transaction IDs in a conflict.
             ["error:", "cannot", "commit", _] => vec![3],
             ["why:", _, "was", "modified", "by", "transaction", _, ..] => vec![6],
-            // Shards build a unique index in parallel, so any of the documents with one value may be entered first.
-            ["why:", "the", "index", "rejects", ..] => {
-                (0..words.len()).filter(|at| words[*at].contains(".xml")).collect()
-            }
             // Which node leads the control group.
             ["Leader:", "node1" | "node2" | "node3"] => vec![1],
             [_, "healthy", "(leader)" | "(follower)"] => vec![2],
@@ -261,6 +257,11 @@ async fn the_transactions_guide_shows_the_real_output_of_its_commands() {
 #[tokio::test]
 async fn the_indexes_guide_shows_the_real_output_of_its_commands() {
     follow_with_samples("docs/develop/indexes.md", 5).await;
+}
+
+#[tokio::test]
+async fn the_marklogic_guide_shows_the_real_output_of_its_commands() {
+    follow_with_samples("docs/develop/from-marklogic.md", 15).await;
 }
 
 async fn follow(page: &str, steps_min: usize) {
