@@ -2,7 +2,8 @@
 
 use crate::limits::{COUNTED_NAMES_MAX, DEPTH_MAX, PATHS_MAX, VALUE_BYTES_MAX};
 use crate::order::NameHash;
-use crate::paths::{Path, Structure};
+use crate::paths::Path;
+use crate::summary::Structure;
 use crate::values::Content;
 use crate::vocabulary::{DocumentCounts, Name};
 use phoenixmldb_xdm::json_escapes::Unescaper;

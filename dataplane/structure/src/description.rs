@@ -3,8 +3,9 @@
 use crate::frequent::Ranking;
 use crate::limits::PATH_BYTES_MAX;
 use crate::order::{Sibling, in_document_order};
-use crate::paths::{Annex, Path, Structure};
+use crate::paths::{Annex, Path};
 use crate::prefixes::Prefixes;
+use crate::summary::Structure;
 use crate::values::{ValueRange, Values};
 use std::collections::BTreeMap;
 

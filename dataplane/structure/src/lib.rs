@@ -7,7 +7,8 @@
 //!
 //! | where | what |
 //! |---|---|
-//! | `paths` | the tree of paths, and the wildcards and cuts that bound it |
+//! | `paths` | the tree of paths, and its wildcards |
+//! | `summary` | the cuts that bound the tree, and the encoding |
 //! | `values`, `frequent`, `histogram` | what is known about the values of one path |
 //! | `order` | the document order of siblings |
 //! | `vocabulary` | the same figures by element name, which takes what is cut from the tree |
@@ -28,6 +29,7 @@ mod name_list;
 mod order;
 mod paths;
 mod prefixes;
+mod summary;
 mod values;
 mod vocabulary;
 
@@ -39,5 +41,6 @@ pub use description::{Description, PathDescription};
 pub use frequent::Ranking;
 pub use histogram::Bucket;
 pub use order::NameHash;
-pub use paths::{Path, Repetition, Structure};
+pub use paths::{Path, Repetition};
+pub use summary::Structure;
 pub use values::{Content, ValueRange};

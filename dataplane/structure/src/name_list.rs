@@ -2,8 +2,9 @@
 
 use crate::description::{Description, PathDescription};
 use crate::order::{Sibling, in_document_order};
-use crate::paths::{Path, Structure};
+use crate::paths::Path;
 use crate::prefixes::Prefixes;
+use crate::summary::Structure;
 use crate::vocabulary::{Element, Name, Nodes, Vocabulary};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

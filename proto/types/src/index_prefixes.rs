@@ -1,8 +1,8 @@
 //! Namespace prefixes in the index definitions and shard key paths that users type and see. Stored ones have none.
 
-use crate::key_path::is_name_part;
 use crate::name::NameError;
 use crate::rules::Namespaces;
+use crate::xml_names::leading_name;
 
 /// The predeclared prefixes of XQuery whose namespaces occur in documents. The others, such as `math`, name function
 /// libraries, and mean something else in a document.
@@ -12,12 +12,6 @@ const PREDECLARED: [(&str, &str); 4] = [
     ("xsi", "http://www.w3.org/2001/XMLSchema-instance"),
     ("fn", "http://www.w3.org/2005/xpath-functions"),
 ];
-
-/// The XML name that a text begins with, and the rest.
-pub(crate) fn leading_name(text: &str) -> Option<(&str, &str)> {
-    let end = text.find(|c| !is_name_part(c)).unwrap_or(text.len());
-    text.starts_with(|c: char| c.is_alphabetic() || c == '_').then(|| text.split_at(end))
-}
 
 /// The namespace of a prefix in the name of an element or attribute.
 pub(crate) fn resolve<'a>(prefix: &str, is_attribute: bool, bound: &'a Namespaces) -> Option<&'a str> {

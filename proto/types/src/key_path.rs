@@ -14,6 +14,7 @@
 use crate::index_prefixes;
 use crate::limits::SHARD_KEY_PATH_BYTES_MAX;
 use crate::rules::Namespaces;
+use crate::xml_names::{is_name_part, leading_name};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -129,8 +130,8 @@ impl KeyStep {
     /// The prefix, or `*`, of the name that a text begins with.
     pub(crate) fn prefix(text: &str) -> Option<&str> {
         let (prefix, behind) = text.split_once(':')?;
-        let is_prefix = prefix == "*" || matches!(index_prefixes::leading_name(prefix), Some((_, "")));
-        let is_local = index_prefixes::leading_name(behind).is_some_and(|(_, rest)| !rest.starts_with('{'));
+        let is_prefix = prefix == "*" || matches!(leading_name(prefix), Some((_, "")));
+        let is_local = leading_name(behind).is_some_and(|(_, rest)| !rest.starts_with('{'));
         (is_prefix && is_local).then_some(prefix)
     }
 }
@@ -238,10 +239,6 @@ impl ShardKeyPath {
             && self.elements[0].local().is_none_or(|root| matches!(root, "map" | "array"))
             && self.elements.iter().all(|step| step.uri().is_none_or(str::is_empty))
     }
-}
-
-pub(crate) fn is_name_part(c: char) -> bool {
-    c.is_alphanumeric() || matches!(c, '_' | '-' | '.' | '\u{B7}')
 }
 
 /// Reads the name that begins at the byte `from`. Returns the name and where it ends, which is before a slash or at the

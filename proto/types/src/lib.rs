@@ -60,6 +60,7 @@ pub mod trusted_hosts;
 pub mod units;
 pub mod user_reset;
 pub mod value_directory;
+mod xml_names;
 pub mod xquery_module;
 
 #[doc(hidden)]

@@ -1,9 +1,9 @@
 //! The rules of a container: the schemas that its documents must satisfy, and its default namespaces.
 
 use crate::ids::ContainerId;
-use crate::key_path::is_name_part;
 use crate::limits::{NAMESPACE_BYTES_MAX, NAMESPACES_MAX};
 use crate::timestamp::Timestamp;
+use crate::xml_names::is_name_part;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;

@@ -186,9 +186,10 @@ async fn namespaces_for(client: &Client, container: &str, indexes: &[IndexInfo])
     if has_uris { namespaces(client, container).await } else { Namespaces::new() }
 }
 
-/// An index that is named after its path has namespace URIs in its name, but `index ls` shows prefixes.
+/// An index that is named after its paths has namespace URIs in its name, but `index ls` shows prefixes. The server expands those
+/// of a single path, but not those of a compound index, such as `a:x+a:y`.
 async fn stored_name(client: &Client, container: &str, shown: String) -> String {
-    if !shown.contains(':') {
+    if !(shown.contains(':') && shown.contains('+')) {
         return shown;
     }
     let indexes = client.list_all_indexes(container, false).await.unwrap_or_default();

@@ -70,7 +70,7 @@ pub(super) async fn check(api: &Api, client: &Client) {
     expect(200, api.xquery("/v1/bulk-update", "for $d in collection('a')/p:d return insert node <m/> into $d").await);
     assert_eq!(ask("a", "count(collection()//a:m)").await.unwrap(), "1");
     run("index create a p:m");
-    assert!(run("index ls a").contains("Q{urn:a}m"));
+    assert!(run("index ls a").contains("\na:m ") && run("index ls a --json").contains("Q{urn:a}m"));
     run("index drop a p:m");
 
     let patch = |body: &str| api.request("PATCH /v1/containers/a").body(JSON, body).send();

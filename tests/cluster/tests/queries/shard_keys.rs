@@ -206,6 +206,15 @@ pub(super) async fn two_document_types_share_a_key_and_a_unique_index(servers: &
         assert_eq!((&*result.items[0].text, result.summary.shards_queried), (count, 1), "{root}");
     }
     assert_eq!(run("query|--shard-key|c1|sum(collection('billing')//b:ID)"), "12\n");
+    let names = run("container|describe|billing|--view|names|--path|/*/b:ID");
+    assert!(names.starts_with("9 documents, 1 element name\n") && names.contains("\nb:ID "), "{names}");
+    run(r#"query|replace value of node doc("billing/Invoice1")/*/b:ID with 77"#).clear();
+    let diff = run("diff|billing|Invoice1");
+    let changed = |mark: char, text: &str| diff.lines().any(|line| line.starts_with(mark) && line.contains(text));
+    assert!(changed('-', ">1</b:ID>") && changed('+', ">77</b:ID>"), "{diff}");
+
+    run("index|create|billing|(b:Customer, b:ID)").clear();
+    run("index|drop|billing|b:Customer+b:ID").clear();
     run("index|drop|billing|/*/b:ID").clear();
     assert_eq!(run("index|ls|billing"), "no indexes\n");
 }

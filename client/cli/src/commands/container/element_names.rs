@@ -1,6 +1,6 @@
 //! The table of `container describe` by element name: one line of ordinary width for each name.
 
-use super::describe::{figure, last_step, values};
+use super::cells::{figure, last_step, values};
 use super::limits::{ATTRIBUTES_COLUMNS_MAX, INDENT_LEVELS_MAX, LINE_COLUMNS_MAX};
 use crate::output::shown;
 use phoenixmldb_client::v1::{PathDescription, ValueCount};

@@ -1,5 +1,6 @@
 //! `container`: creates, lists, shows, configures, validates, renames and deletes containers.
 
+mod cells;
 pub(super) mod describe;
 mod element_names;
 mod limits;
