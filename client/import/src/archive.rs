@@ -111,6 +111,28 @@ fn truncated() -> Error {
     )
 }
 
+fn concatenated() -> Error {
+    Error::other("it consists of several archives, so none of its files were imported; name them separately")
+}
+
+/// Says what the failure of a checksum means, which comes only after the content has been read.
+pub(crate) fn damaged(error: Error) -> Error {
+    if !matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::InvalidInput) {
+        return error;
+    }
+    let next = "what was read before may be wrong too; import a sound copy with --overwrite";
+    Error::new(error.kind(), format!("the compressed data is damaged ({error}), and {next}"))
+}
+
+/// The content of a file in a zip archive.
+struct Checked<R>(R);
+
+impl<R: Read> Read for Checked<R> {
+    fn read(&mut self, into: &mut [u8]) -> Result<usize> {
+        self.0.read(into).map_err(damaged)
+    }
+}
+
 fn is_at_end(mut file: &File) -> bool {
     matches!((file.stream_position(), file.metadata()), (Ok(at), Ok(found)) if at >= found.len())
 }
@@ -120,7 +142,14 @@ fn is_at_end(mut file: &File) -> bool {
 fn check_tar_end(file: &File) -> Result<()> {
     let mut block = Vec::new();
     file.take(TAR_BLOCK_BYTES as u64).read_to_end(&mut block)?;
-    if block == [0_u8; TAR_BLOCK_BYTES] { Ok(()) } else { Err(truncated()) }
+    if block != [0_u8; TAR_BLOCK_BYTES] {
+        return Err(truncated());
+    }
+    while block.len() == TAR_BLOCK_BYTES && block.iter().all(|byte| *byte == 0) {
+        block.clear();
+        file.take(TAR_BLOCK_BYTES as u64).read_to_end(&mut block)?;
+    }
+    if infer::archive::is_tar(&block) { Err(concatenated()) } else { Ok(()) }
 }
 
 /// Length of a file's record in the directory of a zip archive, without the texts behind it, and where it has their lengths:
@@ -153,7 +182,13 @@ impl Archive {
     pub(crate) fn zip(file: File) -> Result<(Self, Vec<Entry>)> {
         let packed_bytes = file.metadata()?.len();
         let directory = file.try_clone()?;
-        let mut archive = Box::new(ZipArchive::new(file)?);
+        let damaged =
+            |error| Error::other(format!("the zip archive is truncated or damaged ({error}); copy or create it again"));
+        let mut archive = Box::new(ZipArchive::new(file).map_err(damaged)?);
+        // The library reads the last archive of a file, and takes all before it for a program that extracts it.
+        if archive.offset() > 0 {
+            return Err(concatenated());
+        }
         let paths = paths_in_directory(&directory, archive.central_directory_start())?;
         if archive.len().max(paths.values().sum()) > ARCHIVE_ENTRIES_MAX {
             return Err(too_many());
@@ -195,6 +230,7 @@ impl Archive {
     pub(crate) fn tar(file: File) -> Result<(Self, Vec<Entry>)> {
         let (mut entries, mut places) = (Vec::new(), Vec::new());
         let mut path_bytes = 0;
+        let (mut by_path, mut all_bytes) = (HashMap::<String, (u64, u64)>::new(), 0_u64);
         let read_bytes = Cell::new(0);
         let mut archive = tar::Archive::new(Headers { file: &file, read_bytes: &read_bytes });
         for entry in archive.entries_with_seek()? {
@@ -211,16 +247,30 @@ impl Archive {
             }
             let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
             count_path(&mut path_bytes, &path)?;
-            let is_link = kind.is_symlink() || kind.is_hard_link();
+            // Of several names of one file, only the first has the content.
+            let target = entry.link_name_bytes().filter(|_| kind.is_hard_link());
+            let linked = target.and_then(|target| by_path.get(&*String::from_utf8_lossy(&target)).copied());
+            let is_link = linked.is_none() && (kind.is_symlink() || kind.is_hard_link());
+            let (position, bytes) = linked.unwrap_or((entry.raw_file_position(), entry.size()));
+            if kind.is_file() {
+                by_path.insert(path.clone(), (position, bytes));
+            }
+            all_bytes = all_bytes.saturating_add(bytes);
             let parts = match parts(&path) {
                 _ if is_link => Err("a link"),
-                _ if !(kind.is_file() || kind.is_contiguous()) => Err("it is a device or a sparse file"),
+                _ if !(kind.is_file() || kind.is_contiguous() || linked.is_some()) => {
+                    Err("it is a device or a sparse file")
+                }
                 parts => parts.ok_or(LEADS_OUT),
             };
-            entries.push(Entry { path, parts, is_link, bytes: entry.size(), number: places.len() });
-            places.push((entry.raw_file_position(), entry.size()));
+            entries.push(Entry { path, parts, is_link, bytes, number: places.len() });
+            places.push((position, bytes));
         }
         check_tar_end(&file)?;
+        let packed_bytes = file.metadata()?.len();
+        if all_bytes > allowed(packed_bytes) {
+            return Err(too_large(packed_bytes));
+        }
         Ok((Self::Tar(file, places), entries))
     }
 
@@ -231,7 +281,7 @@ impl Archive {
                 let file = archive.by_index(number)?;
                 // No more than the archive has said. One byte more lets the library compare the checksum at the end.
                 let bytes = file.size() + 1;
-                Ok(with(&mut file.take(bytes)))
+                Ok(with(&mut Checked(file.take(bytes))))
             }
             Self::Tar(file, places) => {
                 let (from, bytes) = places[number];
@@ -321,6 +371,36 @@ mod tests {
         let mut paths: Vec<&str> = entries.iter().map(|entry| entry.path.as_str()).collect();
         paths.sort_unstable();
         assert_eq!(paths, ["a1", "a1", "b"]);
+    }
+
+    #[test]
+    fn concatenated_archives_are_refused_and_not_read_in_part() {
+        let twice = |mut file: File| {
+            let mut bytes = Vec::new();
+            file.rewind().and_then(|()| file.read_to_end(&mut bytes)).unwrap();
+            file.write_all(&bytes).and_then(|()| file.rewind()).unwrap();
+            file
+        };
+        let files: [(&str, &[u8]); 1] = [("a.xml", b"<a/>")];
+        for opened in [Archive::zip(twice(zipped(&files))), Archive::tar(twice(tarred(&files)))] {
+            assert!(opened.map(drop).unwrap_err().to_string().contains("several archives"));
+        }
+    }
+
+    #[test]
+    fn a_hard_link_has_the_content_of_its_target() {
+        let mut archive = tar::Builder::new(tempfile::tempfile().unwrap());
+        let mut header = tar::Header::new_gnu();
+        header.set_size(4);
+        archive.append_data(&mut header, "a.xml", &b"<a/>"[..]).unwrap();
+        header.set_size(0);
+        header.set_entry_type(tar::EntryType::Link);
+        archive.append_link(&mut header, "b.xml", "a.xml").unwrap();
+        let mut file = archive.into_inner().unwrap();
+        file.rewind().unwrap();
+        let (mut archive, entries) = Archive::tar(file).unwrap();
+        assert_eq!(entries[1].parts, Ok(vec!["b.xml".to_owned()]));
+        assert_eq!(archive.read(entries[1].number, |file| std::io::read_to_string(file)).unwrap().unwrap(), "<a/>");
     }
 
     #[test]

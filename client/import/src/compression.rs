@@ -1,6 +1,7 @@
 //! Decompresses files. They may consist of several members, and be padded with zeros: `bsdtar` pads what it writes to a
 //! pipe. The libraries' own readers of several members take the padding for a damaged member.
 
+use crate::archive::damaged;
 use crate::limits::XZ_KIB_MAX;
 use bzip2::bufread::BzDecoder;
 use flate2::bufread::GzDecoder;
@@ -50,7 +51,7 @@ impl<R: Read> Read for Explained<R> {
                 let why = format!("decompressing it requires more than {} MiB of memory", XZ_KIB_MAX / 1024);
                 Error::other(format!("{why}; {}", advice("xz -dc")))
             }
-            _ => error,
+            _ => damaged(error),
         })
     }
 }

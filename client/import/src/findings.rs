@@ -18,7 +18,7 @@ pub struct Unapplied {
 #[derive(Debug)]
 pub(crate) struct Note {
     pub(crate) text: String,
-    /// It is about lines that were not stored as records of their own.
+    /// It is about lines that were not stored as records of their own, or about a guess that affects all text.
     pub(crate) is_warning: bool,
 }
 
@@ -30,7 +30,7 @@ struct Collected {
     extended_json: Option<String>,
 }
 
-/// Clones collect together.
+/// The thread that reads the files adds to it through a clone.
 #[derive(Clone, Default, Debug)]
 pub(crate) struct Findings(Arc<Mutex<Collected>>);
 

@@ -28,7 +28,7 @@ pub(crate) fn earlier_document(root: &Path, prefix: &str) -> Option<PathBuf> {
     let is_document = |file: &DirEntry| {
         let path = relative_name(file.path(), root);
         let name = names::document(&path).map_or(path, String::from);
-        !file.file_type().is_dir() && name != CONTAINER && !name.starts_with(PARTIAL) && name.starts_with(prefix)
+        file.file_type().is_file() && name != CONTAINER && !name.starts_with(PARTIAL) && name.starts_with(prefix)
     };
     WalkDir::new(root).min_depth(1).sort_by_file_name().into_iter().flatten().find(is_document).map(DirEntry::into_path)
 }

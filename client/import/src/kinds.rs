@@ -22,9 +22,15 @@ const DOCUMENTS: [&str; 32] = [
 /// Endings of files in which every line is a document.
 const VALUES: [&str; 2] = ["ndjson", "jsonl"];
 
+/// Endings of files that are empty only if they were not copied.
+const ARCHIVES: [&str; 7] = ["zip", "tar", "tgz", "gz", "zst", "bz2", "xz"];
+
 pub(crate) const EMPTY: &str = "empty";
 pub(crate) const ARCHIVE: &str = "an archive, which is imported only when named explicitly";
-pub(crate) const CSV: &str = "CSV, which is imported only with --csv";
+pub(crate) const DTD: &str = "a DTD or a compact schema";
+pub(crate) const APPLE_DOUBLE: &str = "macOS metadata file";
+pub(crate) const NOT_CSV: &str = "not named .csv, .tsv or .tab";
+const CSV: &str = "CSV, which is imported only with --csv";
 
 /// How files are looked at.
 #[derive(Clone, Copy)]
@@ -102,15 +108,15 @@ pub(crate) fn kind_of(
     let has_several = || place.peek(has_values).flatten().unwrap_or(false);
     let is_dtd = !is_named && binary::is_plain_schema(name, head);
     match Content::of(head) {
-        Content::Empty if ends_in(name, &DOCUMENTS) && !looking.is_csv => {
+        Content::Empty if ends_in(name, &ARCHIVES) || (ends_in(name, &DOCUMENTS) && !looking.is_csv) => {
             Err(NoDocument::Rejected("the file is empty".to_owned()))
         }
         Content::Empty => skipped(EMPTY),
         Content::Zip | Content::Tar | Content::Compressed(_) | Content::Packed(..) => skipped(ARCHIVE),
-        Content::AppleDouble if !is_named => skipped("macOS metadata file"),
+        Content::AppleDouble if !is_named => skipped(APPLE_DOUBLE),
         _ if looking.is_csv && (is_named || has_rows(name)) => Ok(Kind::Rows),
-        _ if looking.is_csv => skipped("not named .csv, .tsv or .tab"),
-        _ if is_dtd => skipped("a DTD or a compact schema"),
+        _ if looking.is_csv => skipped(NOT_CSV),
+        _ if is_dtd => skipped(DTD),
         // Whatever its extension promises, the file may be a single array, which has to be streamed.
         Content::Json if looking.splits => {
             let has_lines = ends_in(name, &VALUES) && !beginning(head).starts_with('[');

@@ -5,7 +5,7 @@ use crate::compression::{advice, inner_name};
 use crate::content::{Content, beginning, ends_in, whole};
 use crate::found::{Found, Kind, STANDARD_INPUT, Sidecar};
 use crate::json::values::has_values;
-use crate::kinds::{ARCHIVE, CSV, EMPTY, Looking, NoDocument, kind_of, media_type_of};
+use crate::kinds::{APPLE_DOUBLE, ARCHIVE, DTD, EMPTY, Looking, NOT_CSV, NoDocument, kind_of, media_type_of};
 use crate::marklogic;
 use crate::names::{self, CONTAINER, MEDIA_TYPE, METADATA, relative_name};
 use crate::naming::Naming;
@@ -66,6 +66,12 @@ fn open_archive(place: &Place, content: Content) -> std::io::Result<(Arc<Mutex<A
     Ok((Arc::new(Mutex::new(archive)), entries))
 }
 
+fn is_from_marklogic(zip: &Found) -> bool {
+    open_archive(&zip.place, Content::Zip).is_ok_and(|(archive, entries)| {
+        marklogic::contents(&zip.path, &entries, &|number| Place::Archive(archive.clone(), number)).is_some()
+    })
+}
+
 impl Listing {
     /// Lists the documents in files, folders and archives. A document's name is its path below the folder or in the
     /// archive. `-` is standard input.
@@ -81,6 +87,8 @@ impl Listing {
             } else if path.is_dir() {
                 listing.settings.extend(Settings::read(&path.join(CONTAINER))?);
                 listing.below(path, looking)?;
+            } else if path.file_name().is_some_and(|name| names::is_beside(&name.to_string_lossy())) {
+                // A pattern such as `export/*` names these too. Metadata is read together with its document.
             } else {
                 let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
                 listing.on_disk(path, name, Neighbors::of_file(path), true, looking)?;
@@ -155,7 +163,10 @@ impl Listing {
         let head_of = |place: &Place| place.head().map_err(|error| NoDocument::Rejected(error.to_string()));
         let mut head = head_of(&found.place)?;
         let is_packed = matches!(Content::of(&head), Content::Zip | Content::Tar | Content::Compressed(_));
-        let takes_all = looking.takes_all && !(found.is_named && is_packed) && !found.place.is_read_once();
+        // MarkLogic's tools write a directory of archives.
+        let may_be_export = Content::of(&head) == Content::Zip && ends_in(&found.name, &["zip"]);
+        let is_opened = || (found.is_named && is_packed) || (may_be_export && is_from_marklogic(&found));
+        let takes_all = looking.takes_all && !found.place.is_read_once() && !is_opened();
         let media_type = media_type_of(&found, &head, media_type_file, Looking { takes_all, ..looking });
         if let Some(media_type) = media_type.map_err(NoDocument::Rejected)? {
             self.add(Found { media_type: Some(media_type), ..found }, looking.naming);
@@ -169,11 +180,7 @@ impl Listing {
         let content = Content::of(&head);
         match content {
             Content::Compressed(_) => return Err(NoDocument::Rejected("it is compressed twice".to_owned())),
-            Content::Zip | Content::Tar if found.is_named => return Ok(Some((found, content))),
-            // MarkLogic's tools write a directory of archives.
-            Content::Zip if matches!(found.place, Place::Disk(_)) && ends_in(&found.name, &["zip"]) => {
-                return Ok(Some((found, content)));
-            }
+            Content::Zip | Content::Tar if found.is_named || may_be_export => return Ok(Some((found, content))),
             Content::Packed(format, command) if found.is_named => {
                 let file = if let Place::Disk(path) = &found.place {
                     format!(" {}", shell::path(path))
@@ -192,8 +199,15 @@ impl Listing {
             | Content::AppleDouble
             | Content::Other => {}
         }
+        if marklogic::is_extracted_sidecar(&found.place) {
+            let why = "it is the metadata of a document from MarkLogic; import the archive without extracting it";
+            return Err(NoDocument::Rejected(why.to_owned()));
+        }
         found.kind = kind_of(&found.place, &found.name, &head, found.is_named, looking)?;
         if found.name.is_empty() && found.kind == Kind::Whole && looking.naming.template.is_none() {
+            if content == Content::Other {
+                return Err(NoDocument::Rejected("it begins with neither XML nor JSON; for CSV, add --csv".to_owned()));
+            }
             let each = if content == Content::Json { "/array/_" } else { "/ELEMENT/ELEMENT" };
             let next = format!("name it with --name o1.xml, or split it with --split {each}");
             return Err(NoDocument::Rejected(format!("the input is a single document: {next}")));
@@ -341,7 +355,7 @@ impl Listing {
     /// Whether files that were skipped for this reason may have records.
     #[must_use]
     pub fn may_have_records(why: &str) -> bool {
-        [ARCHIVE, CSV].contains(&why)
+        ![DTD, APPLE_DOUBLE, NOT_CSV].contains(&why)
     }
 
     fn refuse(&mut self, what: &str, why: String) {

@@ -227,7 +227,10 @@ fn a_split_path_applies_to_each_json_line() {
         assert!(all[1].starts_with("the rest of the value"), "{file}: {all:?}");
     }
     assert_eq!(split("array.ndjson", "/array/_"), ["{}", "{}"]);
-    assert_eq!(split("array.ndjson", "/map/s"), ["no element matches /map/s"]);
+    assert_eq!(
+        split("array.ndjson", "/map/s"),
+        ["it is an array, whose paths begin with /array; lines 1 to 4 were not stored"]
+    );
 }
 
 /// Packs a folder as people do.

@@ -3,6 +3,7 @@
 
 use crate::dtds::Dtds;
 use crate::limits::{CACHED_DTDS_MAX, REFERENCE_BYTES, REFERENCED_BYTES_MAX};
+use crate::names::MEDIA_TYPE;
 use crate::place::Place;
 use crate::published_catalogs;
 use crate::root::{Known, ParsedDtd, Root, uri_of};
@@ -246,6 +247,8 @@ impl<'a> Reader<'a> {
         let load = |system: &str| {
             let file = join(uri, system);
             match self.place(&file) {
+                // The documents of an export are complete, and a DTD among them is only another one.
+                Ok(_) if self.place(&format!("{file}{}", uri_of(MEDIA_TYPE))).is_ok() => {}
                 Ok(_) => available.borrow_mut().push(file),
                 Err(unread) => self.dtds.record_unread(&file, unread.reason(), matches!(unread, Unread::Absent(_))),
             }
@@ -423,6 +426,8 @@ mod tests {
             ("in/docs/ids.dtd", "<!ATTLIST s id ID #IMPLIED added CDATA 'yes'>"),
             ("in/docs/ids.xml", "<!DOCTYPE p SYSTEM 'ids.dtd'><p><s id='x'/><s id='y'/></p>"),
             ("in/docs/fixed.dtd", "<!ATTLIST a xmlns CDATA #FIXED 'urn:a'>"),
+            ("in/docs/exported.dtd", "<!ATTLIST b added CDATA 'yes'>"),
+            ("in/docs/exported.dtd%media-type", "application/xml-dtd"),
             ("in/docs/typed.xml", "<!DOCTYPE a SYSTEM 'fixed.dtd'><a/>"),
             ("in/dtd/topic.dtd", "<!ENTITY % names SYSTEM '../my%20names.dtd'>%names;"),
             (
@@ -518,9 +523,12 @@ mod tests {
 
     #[test]
     fn a_dtd_that_may_not_be_read_is_reported_and_a_missing_one_on_request() {
-        for (dtd, are_expected, warns) in
-            [("none.dtd", false, false), ("none.dtd", true, true), ("../../outside", false, true)]
-        {
+        for (dtd, are_expected, warns) in [
+            ("none.dtd", false, false),
+            ("exported.dtd", true, false),
+            ("none.dtd", true, true),
+            ("../../outside", false, true),
+        ] {
             let text = format!("<!DOCTYPE b SYSTEM '{dtd}'><b />");
             let dtds = Arc::new(Dtds::new(None, are_expected));
             assert_eq!(completed_with(&text, dtds.clone()).unwrap(), text);

@@ -20,5 +20,4 @@ pub(crate) enum Halt {
     Stopped(Position, String),
 }
 
-/// Receives each record.
 pub(crate) type Take<'a> = dyn FnMut(Record) -> Result<(), Halt> + 'a;

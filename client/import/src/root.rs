@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// What is being imported.
 #[derive(Clone, Default)]
 pub(crate) enum Root {
-    /// Standard input.
+    /// A stream has no files around it.
     #[default]
     Nothing,
     Folder(Arc<PathBuf>),

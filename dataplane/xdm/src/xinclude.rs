@@ -26,10 +26,6 @@ pub trait Resources {
     fn document(&self, uri: &str) -> Result<Node>;
     /// The text at a URI.
     fn text(&self, uri: &str, encoding: Option<&str>) -> Result<String>;
-    /// The same document, parsed with its external DTD, if that is available. Only its IDs are used.
-    fn document_with_dtd(&self, _uri: &str) -> Option<Node> {
-        None
-    }
 }
 
 /// What a node inherits from its place in the result.
@@ -96,15 +92,13 @@ fn base_of_parent(uri: &str, node: &Node) -> Str {
     ancestors.iter().rev().fold(Str::from(uri), |base, ancestor| rebased(&base, ancestor))
 }
 
-/// The elements of `tree` by the IDs that they have in `typed`, which has the same elements.
-fn ids(tree: &Tree, typed: &Arc<Tree>) -> HashMap<String, u32> {
-    let rows = (0..tree.len()).filter(|row| tree.kind(*row) == NodeKind::Element);
-    let typed_rows = (0..typed.len()).filter(|row| typed.kind(*row) == NodeKind::Element);
+/// The rows of a tree's elements by their IDs.
+fn ids(tree: &Arc<Tree>) -> HashMap<String, u32> {
     let mut ids = HashMap::new();
-    for (row, pre) in rows.zip(typed_rows) {
-        let element = Node { tree: typed.clone(), pre };
-        for (id, _) in attributes(&element).filter(|(id, _)| typed.is_id(*id)) {
-            ids.entry(typed.string_value(id).to_owned()).or_insert(row);
+    for pre in (0..tree.len()).filter(|row| tree.kind(*row) == NodeKind::Element) {
+        let element = Node { tree: tree.clone(), pre };
+        for (id, _) in attributes(&element).filter(|(id, _)| tree.is_id(*id)) {
+            ids.entry(tree.string_value(id).to_owned()).or_insert(pre);
         }
     }
     ids
@@ -226,10 +220,7 @@ impl Expansion<'_> {
 
     fn with_id(&mut self, root: &Node, uri: &str, id: &str) -> Option<Node> {
         let tree = &root.tree;
-        let ids = self.ids.entry_ref(uri).or_insert_with(|| {
-            let typed = self.resources.document_with_dtd(uri);
-            ids(tree, typed.as_ref().map_or(tree, |typed| &typed.tree))
-        });
+        let ids = self.ids.entry_ref(uri).or_insert_with(|| ids(tree));
         ids.get(id).map(|pre| Node { tree: tree.clone(), pre: *pre })
     }
 

@@ -4,15 +4,16 @@ use crate::backup::{Documents, documents};
 use crate::shared::Servers;
 use phoenixmldb_client::documents::PutOptions;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
-use phoenixmldb_client::{Client, TransactionOptions};
+use phoenixmldb_client::{Client, ClusterClientOptions, Credentials, TransactionOptions};
 use phoenixmldb_cluster_tests::random::{self, Draw, RandomDocument};
+use phoenixmldb_cluster_tests::secrets::{PASSWORD, write_private};
 use phoenixmldb_cluster_tests::{cli, cli_command, drill_size, healthy, ok, refused, turn, until};
 use phoenixmldb_local::sibling;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 
 /// Everything that a user can store in a container: text and metadata of each document, and the settings.
 type Content = (Documents, ContainerOptions);
@@ -311,6 +312,65 @@ async fn stored_present_and_rejected_add_up_to_the_records(servers: &Servers) {
     }
 }
 
+/// Writes a file with `count` records, all of which have this value.
+fn log_of(servers: &Servers, value: u32, count: usize) -> String {
+    let folder = servers.folder().join(format!("logs-{value}"));
+    std::fs::create_dir_all(&folder).unwrap();
+    std::fs::write(folder.join("log.jsonl"), format!("[{value}]\n").repeat(count)).unwrap();
+    folder.display().to_string()
+}
+
+/// The numbers of stored, present and rejected documents.
+fn counts(output: &Output) -> [usize; 3] {
+    let said: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let number = |member: &str| said[member].as_u64().unwrap() as usize;
+    [number("documents"), number("existing"), said["refused"].as_array().unwrap().len()]
+}
+
+async fn concurrent_imports_never_replace_each_other(servers: &Servers) {
+    const RECORDS: usize = 300;
+    servers.client.create_container("logs", ContainerOptions::default(), false).await.unwrap();
+    let imports = [1, 2, 3].map(|value| {
+        let mut import =
+            cli_command(&servers.endpoints(), &["import", "logs", &log_of(servers, value, RECORDS), "--json"]);
+        import.stdout(Stdio::piped()).spawn().unwrap()
+    });
+    let outputs = imports.map(|import| tokio::task::block_in_place(|| import.wait_with_output().unwrap()));
+    let all = documents(&servers.client, "logs", None).await;
+    assert_eq!(all.len(), RECORDS);
+    for (value, output) in (1..).zip(&outputs) {
+        let own = all.values().filter(|(text, _)| *text == format!("[{value}]")).count();
+        assert_eq!(counts(output), [own, 0, RECORDS - own]);
+    }
+}
+
+async fn a_writer_that_may_not_read_learns_only_that_a_name_is_taken(servers: &Servers) {
+    let client = &servers.client;
+    client.create_container("inbox", ContainerOptions::default(), false).await.unwrap();
+    client.add_user("root", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
+    let admin = Credentials::Password { user: "root".into(), password: PASSWORD.into() };
+    let admin = Client::new(ClusterClientOptions {
+        nodes: servers.endpoints(),
+        credentials: Some(admin),
+        ..Default::default()
+    })
+    .unwrap();
+    admin.set_role("sender", vec!["put:inbox".into()]).await.unwrap();
+    admin.add_user("sender", None, vec!["sender".into()]).await.unwrap();
+    let key = write_private(&servers.folder().join("key"), &admin.create_key("sender", None).await.unwrap().key);
+    let import = |value: u32, count: usize, flags: &[&str]| {
+        let file = log_of(servers, value, count);
+        counts(&cli(
+            &servers.endpoints(),
+            &[&["import", "inbox", &file, "--json", "--secret-file", &key], flags].concat(),
+        ))
+    };
+    assert_eq!(import(1, 10, &[]), [10, 0, 0]);
+    assert_eq!(import(1, 15, &[]), [5, 0, 10]);
+    assert_eq!(import(2, 20, &["--resume"]), [5, 15, 0]);
+    assert_eq!(import(3, 20, &["--overwrite"]), [20, 0, 0]);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_import_accounts_for_all_its_input() {
     let _turn = turn().await;
@@ -319,6 +379,8 @@ async fn an_import_accounts_for_all_its_input() {
     servers.step(stored_present_and_rejected_add_up_to_the_records(servers)).await;
     servers.step(a_terminal_shows_the_progress_of_an_import(servers)).await;
     servers.step(every_file_of_a_large_folder_is_stored_or_named(servers)).await;
+    servers.step(concurrent_imports_never_replace_each_other(servers)).await;
+    servers.step(a_writer_that_may_not_read_learns_only_that_a_name_is_taken(servers)).await;
 }
 
 /// The input comes through a pipe, so that the import cannot end before the nodes are lost.

@@ -85,13 +85,14 @@ fn appearance(cell: &str, options: &CsvOptions) -> Option<Doubt> {
 impl Column {
     /// Error: the cell is a different number with each decimal separator.
     fn number(&self, cell: &str) -> Result<Option<Converted>, String> {
-        let plain = if self.kind == Type::Number { respelled(cell) } else { Cow::Borrowed(cell) };
+        let is_amount = !cell.ends_with('-') || self.has_fractions || self.is_declared_numeric;
+        let plain = if self.kind == Type::Number && is_amount { respelled(cell) } else { Cow::Borrowed(cell) };
         let point = number(&plain, Decimal::Point);
         let comma = number(&plain, Decimal::Comma);
         let is_ambiguous = point.is_some() && comma.is_some() && point != comma;
         let decimal = self.decimal.or_else(|| evidence(&plain));
         let is_unproven = match decimal {
-            None => !self.assumes_point || plain.contains(','),
+            None => !self.assumes_point || (plain.contains(',') && !self.may_group),
             // Other columns alone do not make a number a thousand times larger.
             Some(Decimal::Point) => self.borrows_decimal && !self.may_group && plain.contains(','),
             Some(Decimal::Comma) => self.borrows_decimal && !self.may_group && plain.contains('.'),
@@ -108,7 +109,9 @@ impl Column {
         let remark = if is_ambiguous && is_guessed && (!is_as_written || self.has_integers) {
             Some(Remark::Rewritten("--decimal"))
         } else {
-            (plain != cell).then_some(Remark::Rewritten("--text-column"))
+            // 101,102 may be a list, even beside 103,104,105.
+            let is_grouped_integer = decimal == Some(Decimal::Point) && cell.contains(',') && !cell.contains('.');
+            (plain != cell || is_grouped_integer).then_some(Remark::Rewritten("--text-column"))
         };
         let json = if decimal == Some(Decimal::Comma) { comma } else { point };
         Ok(json.map(|json| Converted { json, remark }))
@@ -156,7 +159,8 @@ impl Column {
             Some(text) if self.kind != Type::Verbatim && !conventions.is_dump => string(text, remark),
             // Undoes the protection that CSV output gives to text that resembles a formula.
             _ if conventions.guards_formulas && cell.contains('\'') => {
-                string(&unguard(cell, char::from(conventions.delimiter)), remark)
+                let plain = unguard(cell, char::from(conventions.delimiter));
+                string(&plain, if plain == cell { remark } else { Some(Remark::Rewritten("--keep-apostrophes")) })
             }
             _ => string(cell, remark),
         }

@@ -1,7 +1,7 @@
 //! Infers the type of each column from the first rows.
 
 use crate::csv::dates::{Order, Readings, readings};
-use crate::csv::numbers::{Decimal, evidence, is_convincing, is_identifier, is_number, number, respelled};
+use crate::csv::numbers::{Decimal, evidence, is_convincing, is_digits, is_identifier, is_number, number, respelled};
 use crate::csv::options::CsvOptions;
 use crate::csv::rows::{Form, Row};
 use phoenixmldb_xdm::formulas::{guard, unguard};
@@ -41,8 +41,10 @@ pub(super) struct Column {
     pub(super) decimal: Option<Decimal>,
     /// Whether other columns decided `decimal`.
     pub(super) borrows_decimal: bool,
-    /// Whether that is reason enough to take the other separator for one of thousands.
+    /// Whether `1,234` may be an integer because the delimiter suggests it: the other integers are all below 1,000.
     pub(super) may_group: bool,
+    /// Whether the first rows have fractions. Without them, `2-` is more likely a grade or a code than an amount.
+    pub(super) has_fractions: bool,
     /// Whether whitespace around unquoted values is layout, because the name or every value has it.
     pub(super) is_padded: bool,
     /// How UTC is written. `Z` would sort a whole second behind its fractions, so it stays only if all times are alike.
@@ -75,7 +77,11 @@ impl<'a> Conventions<'a> {
         let separator = char::from(delimiter);
         let is_unguarded =
             |cell: &str| cell.contains(['=', '+', '-', '@']) && guard(&unguard(cell, separator), separator) != cell;
-        let guards_formulas = !is_dump && !cells().any(|(cell, _)| is_unguarded(cell));
+        // Some programs enclose text in apostrophes.
+        let is_enclosed =
+            |cell: &str| cell.strip_prefix('\'').is_some_and(|rest| rest.trim_start_matches('\'').contains('\''));
+        let guards_formulas =
+            !is_dump && !options.keep_apostrophes && !cells().any(|(cell, _)| is_unguarded(cell) || is_enclosed(cell));
         Self { options, delimiter, is_dump, bare_nulls: bare_nulls.collect(), guards_formulas }
     }
 
@@ -145,7 +151,11 @@ fn plain_numbers<'r>(values: &[&'r str], is_requested: bool) -> Vec<Cow<'r, str>
     let has_sign = has_negative || numbers().any(|cell| *cell == "0");
     let has_unmarked = values.iter().zip(&plain).any(|(cell, plain)| !cell.ends_with([')', '-']) && is_number(plain));
     let keeps = |cell: &str| {
-        let is_code = if cell.starts_with('+') { !has_sign } else { cell.ends_with([')', '-']) && !has_unmarked };
+        let is_code = if cell.starts_with('+') {
+            !has_sign
+        } else {
+            cell.ends_with('-') || (cell.ends_with(')') && !has_unmarked)
+        };
         !is_requested && ((is_phone_number(cell) && !has_negative) || (is_code && !has_fraction))
     };
     values.iter().zip(plain).map(|(cell, plain)| if keeps(cell) { Cow::Borrowed(*cell) } else { plain }).collect()
@@ -180,7 +190,15 @@ fn profile(
     let plain = plain_numbers(values, is_requested);
     let is_numeric = |cell: &str| is_number(cell) || options.decimal.and_then(|sign| number(cell, sign)).is_some();
     let numbers: Vec<&str> = plain.iter().map(|cell| &**cell).filter(|cell| is_numeric(cell)).collect();
-    let has_codes = plain.iter().any(|cell| is_identifier(cell) || text_formula(cell).is_some());
+    // Beside 1,2,3 or 1.2.3, the value 1,2 or 1.2 is a list or a version too.
+    let has_decimal_comma = numbers.iter().any(|cell| cell.contains('.') && evidence(cell) == Some(Decimal::Comma));
+    let is_list = |cell: &str| {
+        let is_grouped = is_numeric(cell) || (has_decimal_comma && number(cell, Decimal::Comma).is_some());
+        let has_parts =
+            |separator: char| cell.split(separator).nth(2).is_some() && cell.split(separator).all(is_digits);
+        [',', '.'].into_iter().any(has_parts) && !is_grouped
+    };
+    let has_codes = plain.iter().any(|cell| is_identifier(cell) || text_formula(cell).is_some() || is_list(cell));
     let format = options.date_format.as_ref();
     let dates = values.iter().filter(|_| options.converts_dates()).filter_map(|cell| readings(cell, format));
     let dates: Vec<Readings> = dates.collect();
@@ -215,6 +233,7 @@ fn profile(
     let decimals = numbers.iter().copied().filter_map(evidence).chain(regrouped.map(|_| Decimal::Point));
     let decimal = unanimous(decimals).filter(|_| kind == Type::Number);
     let are_alike = unanimous(dates.iter().map(Readings::utc_time_bytes)).flatten().is_some();
+    let integers = || numbers.iter().filter(|cell| !cell.contains(['.', ',']));
     let column = Column {
         key,
         is_named,
@@ -222,11 +241,12 @@ fn profile(
         is_declared_numeric: is_requested,
         decimal,
         borrows_decimal: false,
-        may_group: false,
+        may_group: integers().next().is_some() && integers().all(|cell| cell.trim_start_matches('-').len() <= 3),
+        has_fractions: numbers.iter().any(|cell| cell.contains(['.', ','])),
         is_padded: false,
         utc: if are_alike { "Z" } else { "+00:00" },
         assumes_point: false,
-        has_integers: numbers.iter().any(|cell| !cell.contains(['.', ','])),
+        has_integers: integers().next().is_some(),
         orders,
     };
     Profile { column, is_convincing: is_convincing(&numbers) }
@@ -269,7 +289,7 @@ pub(super) fn infer(headings: Vec<Heading>, sample: &[Row], conventions: &Conven
     let settled = |Profile { column, .. }: Profile| Column {
         decimal: stated.or(column.decimal).or(of_file),
         borrows_decimal: stated.or(column.decimal).is_none() && of_file.is_some(),
-        may_group: of_file.is_some_and(|decimal| is_usual(decimal, delimiter)),
+        may_group: column.may_group && of_file.map_or(assumes_point, |decimal| is_usual(decimal, delimiter)),
         assumes_point,
         ..column
     };

@@ -49,6 +49,7 @@ fn options_of(flags: &str) -> CsvOptions {
     while let Some(flag) = words.next() {
         let mut value = || words.next().unwrap();
         match flag {
+            "--keep-apostrophes" => options.keep_apostrophes = true,
             "--trim" => options.trim = true,
             "--escapes" => options.escapes = Some(if value() == "none" { Escapes::None } else { Escapes::Backslash }),
             "--null" => options.null.push(value().to_owned()),
@@ -115,6 +116,9 @@ fn encodings_are_detected_or_asked_for() {
     check(encoding_rs::WINDOWS_1252.encode(CLEAN).0, &OBJECTS, "not UTF-8, and was read as windows-1252");
     let cyrillic = encoding_rs::WINDOWS_1251.encode("city\nМосква").0;
     check(&cyrillic, &[], "--encoding");
+    for unknown in [&b"city\nK\x94ln\nM\x81ller"[..], b"name\nJos\x8E\nZ\x9Frich", b"name\n\x96\xBC\x91O"] {
+        check(unknown, &[], "--encoding");
+    }
     let options = CsvOptions { encoding: Some(encoding_rs::WINDOWS_1251), ..CsvOptions::default() };
     assert_eq!(read_with(&cyrillic, &options).0, [r#"{"city":"Москва"}"#]);
     for (encoding, text) in [
@@ -161,7 +165,9 @@ fn whitespace_is_removed_only_where_it_is_layout() {
 
 #[test]
 fn apostrophes_are_removed_only_if_every_formula_has_one() {
-    check_last("id,v\n1,'=1+1\n2,'@a", "", r#""=1+1" "@a""#, "");
+    check_last("id,v\n1,'=1+1\n2,'@a", "", r#""=1+1" "@a""#, "--keep-apostrophes");
+    check_last("id,v\n1,'=1+1", "--keep-apostrophes", r#""'=1+1""#, "");
+    check_last("id,v\n1,'-1'\n2,'1'", "--text-column v", r#""'-1'" "'1'""#, "");
     check_last("id,v\n1,'=1+1\n2,@a", "", r#""'=1+1" "@a""#, "");
 }
 
@@ -251,7 +257,12 @@ fn identifiers_stay_strings_throughout_their_column() {
 #[test]
 fn an_ambiguous_number_is_never_guessed() {
     check("id;name;price\n1;Café, noir;1.234,5\n2;Ink;-3", &OBJECTS, "decimal comma");
-    check("a;b\n1.234;2,5", &[r#"{"a":1234,"b":2.5}"#], "decimal comma");
+    check("a;b\n52.520;2,5", &[], "add one of them");
+    check("a;b\n1.234;2,5\n850;3", &[r#"{"a":1234,"b":2.5}"#, r#"{"a":850,"b":3}"#], "decimal comma");
+    check_last(&column("776|6,718"), "", "776 6718", "was read as 6718; --decimal");
+    check_last(&column("1776|6,718"), "", "", "add one of them");
+    check_last(&column("1,2|1,2,3|4,5"), "", r#""1,2" "1,2,3" "4,5""#, "--number-column");
+    check_last(&column("1|2-|3"), "", r#"1 "2-" 3"#, "not a number");
     check("a,b\n1.234,x", &[r#"{"a":1.234,"b":"x"}"#], "");
     check("a;b\n1;x\n1.234;y", &[], "line 3");
     check("a,b\n\"1,234\",x", &[], "--decimal");
@@ -357,6 +368,7 @@ fn a_row_of_data_is_not_used_up_as_the_header() {
         "Ann,Oslo\nBob,Oslo",
         "A-17,x\nB-2,y",
         "Pen,2000\nInk,15",
+        "group,0.25,0.5,0.75\nx,1,2,3",
         "Ada,N.N.,36\nBob,7,41",
     ] {
         check(file, &[], "may be data or the header; add --header-line 1");
@@ -365,7 +377,14 @@ fn a_row_of_data_is_not_used_up_as_the_header() {
         let (all, messages) = read_with(file.as_bytes(), &CsvOptions::default());
         assert!(all.len() == file.lines().count() && messages.contains("line 1 is data"), "{file}: {messages}");
     }
-    for file in ["Ann,Oslo\nBob,Rome", "col1,col2\nval1,val2", "place,2025,2026\nOslo,1500,7", "day,2026-01-01\nx,5"] {
+    for file in [
+        "Ann,Oslo\nBob,Rome",
+        "col1,col2\nval1,val2",
+        ",0,1,2\n0,5,6,7",
+        "# source: x, y\n# unit: m\nid,h\n1,5",
+        "place,2025,2026\nOslo,1500,7",
+        "day,2026-01-01\nx,5",
+    ] {
         assert_eq!(read_with(file.as_bytes(), &CsvOptions::default()).0.len(), 1, "{file}");
     }
     assert!(last_column("Report,Q1\nregion,sum\nx,1", "").1.contains("--header-line"));

@@ -16,6 +16,19 @@ pub(super) struct Decoded<'a> {
     before: Vec<u8>,
 }
 
+/// Whether much of a text is nonsense such as `K”ln` or `JosŽ`. The detector answers Windows-1252 for the encodings that it
+/// does not know, which include those of DOS and the Macintosh.
+fn is_garbled(text: &str) -> bool {
+    let characters: Vec<char> = format!(" {text} ").chars().collect();
+    let is_odd = |[before, own, after]: [char; 3]| match own.is_alphabetic() {
+        true => own.is_uppercase() && (before.is_lowercase() || (before.is_alphabetic() && after.is_lowercase())),
+        false if "\u{A0}’´–—·°×…".contains(own) => false,
+        false => own.is_control() || (before.is_alphanumeric() || !before.is_ascii()) && after.is_alphabetic(),
+    };
+    let accented = || characters.array_windows().copied().filter(|[_, own, _]: &[char; 3]| !own.is_ascii());
+    accented().filter(|around| is_odd(*around)).count() * 3 >= accented().count()
+}
+
 /// The encoding of a sample. Error: too little of it is not ASCII to tell.
 fn encoding_of(sample: &[u8]) -> Result<&'static Encoding> {
     let chunks = || sample.utf8_chunks();
@@ -33,7 +46,9 @@ fn encoding_of(sample: &[u8]) -> Result<&'static Encoding> {
         return Ok(UTF_8);
     }
     if decoded(guess) == decoded(WINDOWS_1252) {
-        return Ok(WINDOWS_1252);
+        let next = "name it with --encoding, as in macintosh, shift_jis or windows-1252, or save the file as UTF-8";
+        let garbled = || Error::other(format!("it is not UTF-8, and its encoding was not recognized; {next}"));
+        return if is_garbled(&decoded(guess)) { Err(garbled()) } else { Ok(WINDOWS_1252) };
     }
     if sample.iter().filter(|byte| !byte.is_ascii()).count() >= CSV_ENCODING_EVIDENCE_BYTES_MIN {
         return Ok(guess);

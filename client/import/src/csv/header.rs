@@ -89,6 +89,10 @@ fn position(rows: &[Row]) -> usize {
     let filled = |at: usize| rows[at].values().count();
     let mut header = 0;
     for (at, row) in rows.iter().enumerate().take(CSV_TOP_ROWS_MAX).skip(1) {
+        let is_comment = |row: &Row| row.cells[0].starts_with("# ");
+        if rows[header..at].iter().all(is_comment) && !is_comment(row) && names_data(row, &rows[at + 1..]) {
+            header = at;
+        }
         if filled(at) <= filled(header) {
             continue;
         }
@@ -138,6 +142,13 @@ fn is_code_like_others(cell: &str, below: &[Row], at: usize) -> bool {
 fn votes(first: &Row, below: &[Row]) -> Votes {
     let has_null = first.forms.contains(&Form::Null);
     let mut votes = Votes { values: usize::from(has_null), has_proof: has_null, ..Votes::default() };
+    // A data frame numbers its unnamed columns from 0, and a series such as 0.25, 0.5, 0.75 may name quantiles.
+    let numbers: Option<Vec<f64>> = first.cells.iter().skip(1).map(|cell| cell.parse().ok()).collect();
+    let series =
+        numbers.filter(|numbers| numbers.len() > 2 && numbers.is_sorted_by(|a, b| a < b) && !is_data(&first.cells[0]));
+    if series.as_ref().is_some_and(|numbers| numbers.iter().copied().eq((0..).map(f64::from).take(numbers.len()))) {
+        return Votes { names: 1, resemblances: 1, ..Votes::default() };
+    }
     let years = first.values().filter(|cell| is_year(cell)).count();
     for (at, cell) in first.cells.iter().enumerate().filter(|(_, cell)| !cell.is_empty() && !is_gap(cell)) {
         let mut others = column(below, at);
@@ -156,7 +167,8 @@ fn votes(first: &Row, below: &[Row]) -> Votes {
                 at == 0 && below.len() > 1 && numbers.eq((u64::from(first) + 1..).take(below.len()).map(Some))
             });
             votes.values += 1;
-            votes.has_proof |= !below.is_empty() && (own != Class::Number || cell.contains(['.', ',']) || counts_rows);
+            votes.has_proof |= !below.is_empty()
+                && (own != Class::Number || (cell.contains(['.', ',']) && series.is_none()) || counts_rows);
         }
     }
     votes

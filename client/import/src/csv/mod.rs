@@ -56,7 +56,7 @@ pub(crate) fn records(
     };
     if let Some(encoding) = text.get_ref().inferred() {
         let text = format!("the file is not UTF-8, and was read as {}; --encoding overrides this", encoding.name());
-        note(Note { text, is_warning: false });
+        note(Note { text, is_warning: true });
     }
     ended
 }

@@ -31,6 +31,8 @@ pub struct CsvOptions {
     pub escapes: Option<Escapes>,
     /// Remove the whitespace around every value.
     pub trim: bool,
+    /// Keep the apostrophes that CSV output puts before text that resembles a formula.
+    pub keep_apostrophes: bool,
 }
 
 /// What a backslash means.

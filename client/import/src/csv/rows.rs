@@ -22,7 +22,7 @@ pub(super) enum Form {
     Padded(String),
     /// In quotes, or in a dump: every character belongs to the value.
     Exact,
-    /// As `\N`.
+    /// Written as `\N`, which only tab-separated dumps have.
     Null,
 }
 

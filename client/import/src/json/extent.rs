@@ -3,12 +3,10 @@
 use crate::limits::OPEN_ELEMENTS_MAX;
 use crate::scanner::Scanner;
 
-/// How a value ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Ending {
-    /// Its brackets match.
     Closed,
-    /// They do not, and the cursor is where the next value probably begins.
+    /// Its brackets do not match, and the cursor is where the next value probably begins.
     Broken,
     /// Its end was not found.
     Open,
@@ -60,6 +58,14 @@ pub(crate) fn skip_string(scanner: &mut Scanner<'_>) {
     }
 }
 
+/// The offset behind the closing bracket of a value, if that follows the stray one at the cursor and precedes another value.
+fn end_after_stray(scanner: &mut Scanner<'_>, bracket: u8) -> Option<u64> {
+    let mut eat = |byte: u8| (next_token(scanner).is_some() && scanner.eat(&[byte])).then(|| scanner.offset());
+    let [stray, own] = if bracket == b'{' { *b"]}" } else { *b"}]" };
+    let end = eat(stray).and_then(|_| eat(own))?;
+    eat(b',').and_then(|_| eat(bracket)).map(|_| end)
+}
+
 /// Skips the rest of an object or array that was opened with `bracket` in `column`.
 ///
 /// A bracket where no value may stand proves that something was not closed. The next value then begins with the first
@@ -102,8 +108,10 @@ pub(crate) fn skip_rest(scanner: &mut Scanner<'_>, bracket: u8, column: u64) -> 
             b'}' | b']' => {
                 let opening = if byte == b'}' { b'{' } else { b'[' };
                 let Some(depth) = open.iter().rposition(|inner| *inner == opening) else {
-                    // It closes what is around the value.
-                    _ = restart.is_some_and(|restart| scanner.rewind(restart));
+                    // It closes what is around the value, unless the value's own bracket and another value follow.
+                    let offset = scanner.offset();
+                    let end = end_after_stray(scanner, bracket).or(restart).unwrap_or(offset);
+                    scanner.rewind(end);
                     return Ending::Broken;
                 };
                 if depth + 1 < open.len() {

@@ -2,8 +2,8 @@
 
 use crate::json::extent::{Ending, is_line_end, next_in_line, next_token, skip_rest};
 use crate::limits::FIRST_VALUE_BYTES_MAX;
-use crate::position::Position;
-use crate::record::{Halt, Take};
+use crate::position::{Origin, Position};
+use crate::record::{Halt, Record, Take};
 use crate::scanner::Scanner;
 use phoenixmldb_xdm::input::TextReader;
 use std::io::{BufRead, Read};
@@ -36,7 +36,7 @@ pub(crate) fn records(scanner: &mut Scanner<'_>, take: &mut Take<'_>) -> Result<
         let Some(first) = first else { return scanner.check() };
         if !matches!(first, b'{' | b'[') {
             skip_remains(scanner);
-            take(scanner.record())?;
+            take(Record { origin: Origin::at(start), text: Err("it is not a JSON object or array".to_owned()) })?;
             continue;
         }
         scanner.advance();
@@ -73,7 +73,7 @@ mod tests {
         let mut all = Vec::new();
         let mut from = std::io::BufReader::with_capacity(2, text.as_bytes());
         records(&mut Scanner::new(&mut from, Position::START), &mut |record| {
-            let text = String::from_utf8(record.text.unwrap()).unwrap();
+            let text = record.text.map_or_else(|why| why, |text| String::from_utf8(text).unwrap());
             all.push(format!("{}:{}", record.origin.start.line, text.trim_end()));
             Ok(())
         })
@@ -102,8 +102,6 @@ mod tests {
             "{\"a\":",
             "{\"a\":\"{",
             "{\"a\":2}",
-            "text",
-            "\"[\"",
             "{\"a\":{\"b\":1}},\"c\":2}",
             "{\"a\":\"5\" disk\"}",
             "{\"a\":[",
@@ -111,6 +109,8 @@ mod tests {
         ];
         let expected: Vec<String> = (1..).zip(lines).map(|(number, line)| format!("{number}:{line}")).collect();
         assert_eq!(read(&lines.join("\n")), expected);
+        let no_value = "it is not a JSON object or array";
+        assert_eq!(read("<a/>\n\"[\"\n{}"), [format!("1:{no_value}"), format!("2:{no_value}"), "3:{}".to_owned()]);
     }
 
     #[test]

@@ -13,10 +13,12 @@ mod sidecar;
 use crate::archive::Entry;
 use crate::content::{beginning, whole};
 use crate::findings::Findings;
+use crate::names::is_beside;
 use crate::place::Place;
 use crate::source::Metadata;
 use sidecar::{Format, Sidecar};
 use std::collections::{HashMap, HashSet};
+use std::path::Path;
 
 const METADATA: &str = ".metadata";
 const NAKED: &str = ".naked";
@@ -42,6 +44,12 @@ pub(crate) struct Contents<'a> {
     pub(crate) naked_properties: Vec<String>,
 }
 
+/// Whether a file on disk is the sidecar of the one beside it, because an archive was extracted.
+pub(crate) fn is_extracted_sidecar(place: &Place) -> bool {
+    let stem = place.file().and_then(|file| file.to_str()?.strip_suffix(METADATA)).map(Path::new);
+    stem.is_some_and(|stem| stem.is_file() || stem.with_extension("").is_file()) && is_sidecar(place)
+}
+
 fn is_sidecar(place: &Place) -> bool {
     let marks = ["<com.marklogic.contentpump.documentmetadata", "marklogic.com/rest-api"];
     place.head().is_ok_and(|head| marks.iter().any(|mark| beginning(&head).contains(mark)))
@@ -58,6 +66,10 @@ fn owner<'p>(stem: &'p str, next: Option<&Entry>, uris: &HashSet<&str>) -> Optio
 
 /// Pairs the entries of an archive with this file name. `None`: it does not come from MarkLogic.
 pub(crate) fn contents<'a>(file: &str, entries: &'a [Entry], place: &dyn Fn(usize) -> Place) -> Option<Contents<'a>> {
+    // An export may have documents with any name and content.
+    if entries.iter().any(|entry| is_beside(entry.path.rsplit('/').next().unwrap_or_default())) {
+        return None;
+    }
     let candidates = entries.iter().filter(|entry| entry.path.ends_with(METADATA) || entry.path.ends_with(NAKED));
     candidates.take(EXAMINED_ENTRIES_MAX).find(|entry| is_sidecar(&place(entry.number)))?;
     // mlcp writes one archive for each format, and its sidecars can name the wrong one.

@@ -76,7 +76,6 @@ pub(crate) fn markup(scanner: &mut Scanner<'_>, name: &mut Vec<u8>) -> Markup {
     }
 }
 
-/// How an element ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Ending {
     /// With its end tag. What it contains may still be malformed.
@@ -122,7 +121,7 @@ impl ElementEnds {
         }
     }
 
-    fn is_record_name(&self, name: &[u8]) -> bool {
+    pub(crate) fn is_record_name(&self, name: &[u8]) -> bool {
         self.record_names.iter().any(|known| known == name)
     }
 

@@ -9,13 +9,14 @@ use std::borrow::Cow;
 const BASE: &[u8] = b"xml:base";
 
 /// An attribute as it is written.
+#[derive(Clone)]
 struct Attribute {
     name: Vec<u8>,
     value: Vec<u8>,
 }
 
 /// The inherited attributes of each open element, from the root on.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Scope(Vec<Vec<Attribute>>);
 
 fn is_inherited(attribute: &[u8]) -> bool {

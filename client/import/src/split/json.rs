@@ -101,8 +101,18 @@ pub(crate) fn records(scanner: &mut Scanner<'_>, path: &SplitPath, take: &mut Ta
         scanner.begin();
         match first {
             None => return scanner.check(),
-            Some(b'{') => value(scanner, &mut Walk::new(path), Some("map"), take)?,
-            Some(b'[') => value(scanner, &mut Walk::new(path), Some("array"), take)?,
+            Some(bracket @ (b'{' | b'[')) => {
+                let (name, kind) = if bracket == b'{' { ("map", "an object") } else { ("array", "an array") };
+                let mut walk = Walk::new(path);
+                walk.open_json(name);
+                if walk.is_on_path() {
+                    value(scanner, &mut Walk::new(path), Some(name), take)?;
+                } else if skip_value(scanner, bracket, 1, false) == Ending::Open {
+                    return Err(scanner.stop("the value that begins there is not closed"));
+                } else {
+                    take(scanner.rejection(&format!("it is {kind}, whose paths begin with /{name}")))?;
+                }
+            }
             Some(_) => return Err(scanner.stop("an object or an array was expected")),
         }
     }
@@ -152,7 +162,10 @@ mod tests {
         assert!(orders[1].contains("scalar value"));
         assert_eq!(split("/map/orders", nested), [r#"[{"n": 1}, 7, {"n": 2}]"#]);
         assert_eq!(split("/map", r#"{"a":1}"#), [r#"{"a":1}"#]);
-        assert_eq!(split("/array/_", "{}"), [""; 0]);
+        assert_eq!(
+            split("/array/_", "{}"),
+            ["it is an object, whose paths begin with /map; columns 1 to 2 were not stored"]
+        );
     }
 
     #[test]
@@ -182,6 +195,7 @@ mod tests {
             r#"{"a":1"#,
             r#"{"a":{"b":1}"#,
             r#"{"a":[1,2}"#,
+            r#"{"a":[2]]}"#,
             r#"{"a":{"b":1}},"c":2}"#,
             r#"{"a":[{"b":1,{"b":2}],"c":3}"#,
         ] {

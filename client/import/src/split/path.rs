@@ -64,7 +64,7 @@ impl SplitPath {
 }
 
 /// Follows a file along the path.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Walk<'a> {
     path: &'a SplitPath,
     depth: usize,

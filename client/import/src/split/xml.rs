@@ -12,15 +12,32 @@ use crate::split::path::{SplitPath, Walk};
 use crate::split::prolog::Prolog;
 use phoenixmldb_xdm::{ParseOptions, parse_xml};
 
-/// Reads one root element.
+/// The open elements, all of which are on the path.
+#[derive(Clone)]
+struct Context<'s> {
+    walk: Walk<'s>,
+    names: Vec<Vec<u8>>,
+    scope: Scope,
+    /// They had been closed, but more records have followed.
+    is_reopened: bool,
+}
+
 struct Splitter<'s, 'a> {
     scanner: &'s mut Scanner<'a>,
-    prolog: &'s Prolog<'s>,
-    walk: Walk<'s>,
-    /// The names of the open elements, all of which are on the path.
-    open: Vec<Vec<u8>>,
-    scope: Scope,
-    ends: &'s mut ElementEnds,
+    path: &'s SplitPath,
+    prolog: Prolog<'s>,
+    context: Context<'s>,
+    /// The context of the last record, once an end tag has left it.
+    left: Option<Context<'s>>,
+    /// Where an element with the name of the root has begun since the last record, as if a dump had been restarted.
+    second_root: Option<Position>,
+    ends: ElementEnds,
+}
+
+impl<'s> Context<'s> {
+    fn new(path: &'s SplitPath) -> Self {
+        Self { walk: Walk::new(path), names: Vec::new(), scope: Scope::default(), is_reopened: false }
+    }
 }
 
 fn shown(name: &[u8]) -> String {
@@ -42,7 +59,17 @@ fn is_in_namespace(prolog: &Prolog<'_>, scope: &Scope, tag: &[u8], uri: &str) ->
 impl Splitter<'_, '_> {
     /// Continues behind the start tag that is the scanner's current record.
     fn element(&mut self, name: &[u8], start: Position, is_empty: bool, take: &mut Take<'_>) -> Result<(), Halt> {
-        let Self { scanner, prolog, walk, open, scope, ends } = self;
+        let is_named_like_root = self.context.names.first().is_some_and(|root| root == name);
+        if is_named_like_root && self.context.is_reopened {
+            self.context = Context::new(self.path);
+        } else if self.context.names.is_empty()
+            && self.ends.is_record_name(name)
+            && let Some(left) = self.left.take_if(|left| left.names.first().is_some_and(|root| root != name))
+        {
+            // A stray end tag has closed the root, or records were appended to the file.
+            self.context = Context { is_reopened: true, ..left };
+        }
+        let Self { scanner, prolog, context: Context { walk, names: open, scope, .. }, ends, .. } = self;
         let tag = scanner.text().ok_or_else(|| scanner.stop(&format!("the tag there is invalid: {}", too_long())))?;
         let tag_bytes = tag.len();
         let is_record = walk.open(&prolog.decoded(name), |uri| is_in_namespace(prolog, scope, tag, uri));
@@ -51,7 +78,13 @@ impl Splitter<'_, '_> {
             open.push(name.to_vec());
             return Ok(());
         }
+        let is_foreign_root = open.is_empty() && !walk.is_on_path();
         walk.close();
+        if is_record {
+            (self.left, self.second_root) = (None, None);
+        } else if is_named_like_root {
+            self.second_root.get_or_insert(start);
+        }
         let ending = if is_empty { Ending::Closed } else { ends.skip(scanner, name, start, open, is_record) };
         match (ending, scanner.text()) {
             (Ending::Open, _) => {
@@ -60,6 +93,11 @@ impl Splitter<'_, '_> {
             (Ending::Unclosed, _) => {
                 take(scanner.rejection(&format!("it is not well-formed XML: {} is not closed", shown(name))))
             }
+            (Ending::Closed, _) if is_foreign_root => take(scanner.rejection(&format!(
+                "the root element {} does not match {}",
+                shown(name),
+                self.path.text()
+            ))),
             (Ending::Closed, _) if !is_record => Ok(()),
             (Ending::Closed, None) => take(scanner.record()),
             (Ending::Closed, Some(text)) => {
@@ -70,13 +108,17 @@ impl Splitter<'_, '_> {
     }
 
     fn end_tag(&mut self, name: &[u8], take: &mut Take<'_>) -> Result<(), Halt> {
-        let Some(depth) = self.open.iter().rposition(|open| open == name) else {
-            return take(self.scanner.rejection(&format!("the end tag of {} has no start tag", shown(name))));
+        let Some(depth) = self.context.names.iter().rposition(|open| open == name) else {
+            let why =
+                format!("the end tag of {} has no start tag, so the elements before it may be its parts", shown(name));
+            return take(self.scanner.rejection(&why));
         };
-        for _ in self.open.drain(depth..) {
-            self.walk.close();
-            self.scope.close();
+        self.left.get_or_insert_with(|| self.context.clone());
+        for _ in self.context.names.drain(depth..) {
+            self.context.walk.close();
+            self.context.scope.close();
         }
+        self.context.is_reopened &= depth > 0;
         Ok(())
     }
 
@@ -93,15 +135,20 @@ impl Splitter<'_, '_> {
         take(Record { origin: Origin::at(start), text: Err(why) })
     }
 
+    /// Reads one root element.
     fn split(&mut self, take: &mut Take<'_>) -> Result<(), Halt> {
         let mut name = Vec::new();
         loop {
             let next = self.scanner.find(|bytes| memchr::memchr2(b'<', b'&', bytes));
             let start = self.scanner.begin();
             match next {
+                None if self.context.is_reopened => return Ok(()),
                 None => {
-                    let innermost = shown(self.open.last().map_or(&[][..], Vec::as_slice));
-                    return Err(self.scanner.stop(&format!("the file is truncated: {innermost} is not closed")));
+                    let innermost = shown(self.context.names.last().map_or(&[][..], Vec::as_slice));
+                    let restarted =
+                        |at| Halt::Stopped(at, format!("the root element begins again, but {innermost} is not closed"));
+                    let truncated = || self.scanner.stop(&format!("the file is truncated: {innermost} is not closed"));
+                    return Err(self.second_root.map_or_else(truncated, restarted));
                 }
                 Some(b'&') => self.reference(start, take)?,
                 Some(_) => match markup(self.scanner, &mut name) {
@@ -116,7 +163,7 @@ impl Splitter<'_, '_> {
                     Markup::Declaration | Markup::Other => {}
                 },
             }
-            if self.open.is_empty() {
+            if self.context.names.is_empty() {
                 return Ok(());
             }
         }
@@ -131,14 +178,13 @@ pub(crate) fn records(
     neighbors: &Neighbors,
     take: &mut Take<'_>,
 ) -> Result<(), Halt> {
-    let mut prolog = Prolog::new(neighbors);
-    let mut ends = ElementEnds::new(path.last_name());
+    let (prolog, context, ends) = (Prolog::new(neighbors), Context::new(path), ElementEnds::new(path.last_name()));
+    let mut splitter = Splitter { scanner, path, prolog, context, left: None, second_root: None, ends };
     // A file may hold several concatenated documents, each with its own encoding and entities.
-    while prolog.read(scanner, is_decoded)? {
-        let (walk, scope) = (Walk::new(path), Scope::default());
-        Splitter { scanner, prolog: &prolog, walk, open: Vec::new(), scope, ends: &mut ends }.split(take)?;
+    while splitter.prolog.read(splitter.scanner, is_decoded)? {
+        splitter.split(take)?;
     }
-    scanner.check()
+    splitter.scanner.check()
 }
 
 #[cfg(test)]
@@ -179,15 +225,9 @@ mod tests {
     #[test]
     fn a_step_may_name_its_namespace() {
         let text = b"<!DOCTYPE r [<!ENTITY v 'http://v/'>]><r xmlns='u' xmlns:p='&v;'><e/><p:e/><e xmlns=''/></r>";
-        for (path, count) in [
-            ("/r/e", 3),
-            ("/*:r/*:e", 3),
-            ("/r/p:e", 1),
-            ("/Q{u}r/Q{http://v/}e", 1),
-            ("/r/Q{u}e", 1),
-            ("/r/Q{}e", 1),
-            ("/Q{}r/e", 0),
-        ] {
+        for (path, count) in
+            [("/r/e", 3), ("/*:r/*:e", 3), ("/r/p:e", 1), ("/Q{u}r/Q{http://v/}e", 1), ("/r/Q{u}e", 1), ("/r/Q{}e", 1)]
+        {
             assert_eq!(split(path, text).len(), count, "{path}");
         }
     }
@@ -305,6 +345,23 @@ mod tests {
     fn reading_stops_where_no_further_record_can_be_found() {
         assert_eq!(split("/a/b", b"<a><b/>"), ["<b/>", "stopped at 1:8: the file is truncated: \"a\" is not closed"]);
         assert_eq!(split("/a/b", b"<a>\n<b>x"), ["stopped at 2:1: the element \"b\" that begins there is not closed"]);
+    }
+
+    #[test]
+    fn no_record_outside_the_root_element_is_lost_silently() {
+        let record = "<b xmlns=\"u\"/>";
+        assert_eq!(split("/a/b", b"<a xmlns='u'><b/></a><b/><b/><a xmlns='u'><b/></a>"), [record; 4]);
+        let all = split("/a/*", b"<a xmlns='u'><b/>\n<b></a></b>\n<b/></a>");
+        assert!(
+            all.len() == 4 && all[3] == record && all[1..3].iter().all(|why| why.starts_with("line 2: ")),
+            "{all:#?}"
+        );
+        let all = split("/Q{}a/b", b"<a><b/></a>\n<A><b/></A>\n<a xmlns='u'><b/></a>");
+        assert!(all.len() == 3 && all[1..].iter().all(|why| why.contains("does not match /Q{}a/b")), "{all:#?}");
+        assert_eq!(
+            split("/a/b", b"<a><b/>\n<a><b/></a>")[1],
+            "stopped at 2:1: the root element begins again, but \"a\" is not closed"
+        );
     }
 
     #[test]

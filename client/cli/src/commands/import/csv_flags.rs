@@ -46,6 +46,9 @@ pub(super) struct CsvFlags {
     /// Remove the whitespace around every value, even within quotes
     #[arg(long, requires = "csv")]
     trim: bool,
+    /// Keep the apostrophes that CSV output puts before text that resembles a formula
+    #[arg(long, requires = "csv")]
+    keep_apostrophes: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
@@ -107,6 +110,7 @@ impl CsvFlags {
                 Escapes::None => phoenixmldb_import::Escapes::None,
             }),
             trim: self.trim,
+            keep_apostrophes: self.keep_apostrophes,
         })
     }
 }
