@@ -87,7 +87,7 @@ enum Outcome {
     /// The reason lies in this document. The next one may be stored.
     Refused(Refusal),
     /// No answer came in time.
-    Late(Refusal, JobError),
+    Late(Box<Refusal>, JobError),
     /// Every other document would fail, too.
     Ended(JobError),
 }
@@ -252,7 +252,7 @@ impl<'a> Store<'a> {
             }
             // The cluster is only busy if it has answered other calls meanwhile.
             if self.accepted.load(Ordering::Relaxed) == before {
-                return Err(Outcome::Late(source.refusal(error.to_string()), error.into()));
+                return Err(Outcome::Late(Box::new(source.refusal(error.to_string())), error.into()));
             }
             wait_out(error.overload_delay()).await;
         }
@@ -451,7 +451,7 @@ impl<'a> Store<'a> {
                 Outcome::Refused(refusal) => done.refused.push(refusal),
                 Outcome::Stopped(stop) => done.stopped.push(stop),
                 Outcome::Late(refusal, error) => {
-                    done.refused.push(refusal);
+                    done.refused.push(*refusal);
                     late_in_a_row += 1;
                     // None of the calls in flight was answered: the cluster is gone, and not one document too slow.
                     if late_in_a_row >= CALLS_MAX {

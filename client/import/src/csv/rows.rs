@@ -134,8 +134,11 @@ impl Read for Failed {
     }
 }
 
+/// The start of a file, which was read to choose the dialect, and the error that ended it, if any.
+type Sample = Chain<Cursor<Vec<u8>>, BufReader<Failed>>;
+
 pub(super) struct Rows<'a> {
-    reader: Records<Chain<Chain<Cursor<Vec<u8>>, BufReader<Failed>>, &'a mut dyn BufRead>>,
+    reader: Records<Chain<Sample, &'a mut dyn BufRead>>,
     pub(super) delimiter: u8,
     has_declaration: bool,
     trims: bool,
