@@ -60,7 +60,7 @@ pub const COMMANDS: &[Row] = &[
     row::<history::History>("history", &["ListVersions"]),
     row::<diff::Diff>("diff", &["ListVersions", "GetDocument"]),
     row::<revert::Revert>("revert", &["ListVersions", "GetDocument", "PutDocument"]),
-    row::<import::Import>("import", &["CreateDocuments", "PutDocument"]),
+    row::<import::Import>("import", &["CreateDocuments", "PutDocument", "GetDocument", "GetContainer"]),
     row::<export::Export>("export", &["ListContainers", "ListDocuments", "GetDocuments", "GetDocument"]),
     row::<backup::Backup>(
         "backup",

@@ -74,7 +74,8 @@ fn prepare(folder: &Path) {
         ("key.txt", "pxk_a_b"),
         ("orders/o1.xml", "<order/>"),
         ("user.json", "{}"),
-        ("users.ndjson", "{}\n"),
+        // Enough records for a batch, however fast the first ones are sent.
+        ("users.ndjson", &"{}\n".repeat(500)),
         ("more/*.json", "{}"),
         ("feed.xml", "<feed><entry/></feed>"),
         ("orders.zip", "<order id='o1'/>"),

@@ -4,6 +4,7 @@
 //! Archives come from anywhere. Their paths must not lead out of the folder that an archive stands for, and what they
 //! hold must not grow without bound: see `limits`.
 
+use crate::compression::damaged;
 use crate::content::tar_label;
 use crate::limits::{
     ARCHIVE_BYTES_FREE, ARCHIVE_ENTRIES_MAX, ARCHIVE_GROWTH_MAX, ARCHIVE_PATHS_BYTES_MAX, TAR_HEADERS_BYTES_MAX,
@@ -113,15 +114,6 @@ fn truncated() -> Error {
 
 fn concatenated() -> Error {
     Error::other("it consists of several archives, so none of its files were imported; name them separately")
-}
-
-/// Says what the failure of a checksum means, which comes only after the content has been read.
-pub(crate) fn damaged(error: Error) -> Error {
-    if !matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::InvalidInput) {
-        return error;
-    }
-    let next = "what was read before may be wrong too; import a sound copy with --overwrite";
-    Error::new(error.kind(), format!("the compressed data is damaged ({error}), and {next}"))
 }
 
 /// The content of a file in a zip archive.

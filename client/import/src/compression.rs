@@ -1,12 +1,20 @@
 //! Decompresses files. They may consist of several members, and be padded with zeros: `bsdtar` pads what it writes to a
 //! pipe. The libraries' own readers of several members take the padding for a damaged member.
 
-use crate::archive::damaged;
 use crate::limits::XZ_KIB_MAX;
 use bzip2::bufread::BzDecoder;
 use flate2::bufread::GzDecoder;
 use lzma_rust2::XzReader;
 use std::io::{BufRead, Error, ErrorKind, Read, Result};
+
+/// Says what the failure of a checksum means, which comes only after the content has been read.
+pub(crate) fn damaged(error: Error) -> Error {
+    if !matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::InvalidInput) {
+        return error;
+    }
+    let next = "what was read before may be wrong too; import a sound copy with --overwrite";
+    Error::new(error.kind(), format!("the compressed data is damaged ({error}), and {next}"))
+}
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Compression {

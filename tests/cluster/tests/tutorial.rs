@@ -73,7 +73,7 @@ fn masked(output: &str) -> Vec<String> {
         let at = |word: &str| words.iter().position(|found| *found == word);
         let varying = match words[..] {
             // The duration of an import or export.
-            [_, "documents", ..] => at("ms;").map(|unit| vec![unit - 1]).unwrap_or_default(),
+            [_, "document" | "documents", ..] => at("ms;").map(|unit| vec![unit - 1]).unwrap_or_default(),
             ["committed", "at", _] => vec![2],
             // The transaction IDs in a conflict.
             ["error:", "cannot", "commit", _] => vec![3],

@@ -198,6 +198,30 @@ pub(crate) async fn serve(services: Router) -> String {
 type Answer<T> = Result<Response<T>, Status>;
 
 /// Lacks `GetDocuments`, like a node of an earlier release.
+impl DocumentNode {
+    async fn put_each(&self, put: Request<PutDocumentsRequest>, overwrite: bool) -> Answer<PutDocumentsResponse> {
+        let PutDocumentsRequest { container, documents, .. } = put.into_inner();
+        let mut results = Vec::new();
+        for NewDocument { name, content, .. } in documents {
+            let put = PutDocumentRequest {
+                container: container.clone(),
+                name,
+                content,
+                overwrite: Some(overwrite),
+                ..Default::default()
+            };
+            results.push(match self.put_document(Request::new(put)).await {
+                Ok(put) => PutResult { document: put.into_inner().document, ..PutResult::default() },
+                Err(status) => {
+                    let PublicError { code, message, help, .. } = PublicError::from(&status);
+                    PutResult { document: None, code: code.name().into(), message, help, violations: Vec::new() }
+                }
+            });
+        }
+        Ok(Response::new(PutDocumentsResponse { results }))
+    }
+}
+
 #[tonic::async_trait]
 impl DocumentServiceStub for DocumentNode {
     type GetDocumentStreamStream = tokio_stream::Empty<Result<GetDocumentPiece, Status>>;
@@ -224,23 +248,11 @@ impl DocumentServiceStub for DocumentNode {
     }
 
     async fn put_documents(&self, put: Request<PutDocumentsRequest>) -> Answer<PutDocumentsResponse> {
-        let PutDocumentsRequest { container, documents, .. } = put.into_inner();
-        let mut results = Vec::new();
-        for NewDocument { name, content, .. } in documents {
-            let put = PutDocumentRequest { container: container.clone(), name, content, ..Default::default() };
-            results.push(match self.put_document(Request::new(put)).await {
-                Ok(put) => PutResult { document: put.into_inner().document, ..PutResult::default() },
-                Err(status) => {
-                    let PublicError { code, message, help, .. } = PublicError::from(&status);
-                    PutResult { document: None, code: code.name().into(), message, help, violations: Vec::new() }
-                }
-            });
-        }
-        Ok(Response::new(PutDocumentsResponse { results }))
+        self.put_each(put, true).await
     }
 
     async fn create_documents(&self, put: Request<PutDocumentsRequest>) -> Answer<PutDocumentsResponse> {
-        self.put_documents(put).await
+        self.put_each(put, false).await
     }
 
     async fn get_document(&self, get: Request<GetDocumentRequest>) -> Answer<GetDocumentResponse> {
