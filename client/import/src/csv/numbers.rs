@@ -39,6 +39,13 @@ pub(super) fn number(cell: &str, decimal: Decimal) -> Option<String> {
     let [point, thousands] = if decimal == Decimal::Point { ['.', ','] } else { [',', '.'] };
     let negated = cell.strip_prefix(['-', '−']);
     let unsigned = negated.or_else(|| cell.strip_prefix('+')).unwrap_or(cell);
+    // Every cell is tested, and most are plain integers or words.
+    if is_digits(cell) {
+        return Some(cell.to_owned());
+    }
+    if !unsigned.starts_with(|c: char| c.is_ascii_digit() || c == point) {
+        return None;
+    }
     let (mantissa, exponent) = unsigned.split_at(unsigned.find(['e', 'E']).unwrap_or(unsigned.len()));
     let (whole, fraction) = mantissa.split_once(point).map_or((mantissa, None), |(whole, rest)| (whole, Some(rest)));
     if let Some(power) = exponent.get(1..) {
@@ -59,8 +66,8 @@ pub(super) fn number(cell: &str, decimal: Decimal) -> Option<String> {
         && rest.iter().all(|group| group.len() == 3 && is_digits(group))
         && fraction.is_none_or(is_digits);
     let sign = if negated.is_some() { "-" } else { "" };
-    let fraction = fraction.map(|digits| format!(".{digits}")).unwrap_or_default();
-    is_valid.then(|| format!("{sign}{first}{}{fraction}{exponent}", rest.concat()))
+    let (dot, fraction) = fraction.map_or(("", ""), |digits| (".", digits));
+    is_valid.then(|| [sign, first, &rest.concat(), dot, fraction, exponent].concat())
 }
 
 /// The decimal separator that a cell proves, because it is not a number with the other one.
