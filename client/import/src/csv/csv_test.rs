@@ -403,3 +403,12 @@ fn equal_names_share_one_note() {
     assert_eq!(messages.matches("repeats a name").count(), 1);
     assert!(messages.contains("(99 such cases)"), "{messages}");
 }
+
+#[test]
+fn text_that_windows_1252_would_garble_is_rejected() {
+    let unrecognized = "its encoding was not recognized";
+    check(encoding_rs::SHIFT_JIS.encode("名前,年齢\n田中,30\n鈴木,41\n").0, &[], unrecognized);
+    check(encoding_rs::MACINTOSH.encode("id,name\n1,José\n2,Müller\n3,Köln\n").0, &[], unrecognized);
+    let western = encoding_rs::WINDOWS_1252.encode("id,name\n1,Größe\n2,ação\n").0;
+    check(western, &[r#"{"id":1,"name":"Größe"}"#, r#"{"id":2,"name":"ação"}"#], "was read as windows-1252");
+}

@@ -26,7 +26,10 @@ fn is_garbled(text: &str) -> bool {
         false => own.is_control() || (before.is_alphanumeric() || !before.is_ascii()) && after.is_alphabetic(),
     };
     let accented = || characters.array_windows().copied().filter(|[_, own, _]: &[char; 3]| !own.is_ascii());
-    accented().filter(|around| is_odd(*around)).count() * 3 >= accented().count()
+    // Western words have few such characters in a row. Those of other scripts consist of them.
+    let in_runs = accented().filter(|[before, _, after]| !before.is_ascii() || !after.is_ascii()).count();
+    in_runs > characters.iter().filter(|c| c.is_ascii_alphanumeric()).count()
+        || accented().filter(|around| is_odd(*around)).count() * 3 >= accented().count()
 }
 
 /// The encoding of a sample. Error: too little of it is not ASCII to tell.
