@@ -23,6 +23,11 @@ pub fn by_extension(name: &str) -> Option<&'static str> {
     if ends_in(name, &XQUERY) { Some("application/xquery") } else { mime_guess::from_path(Path::new(name)).first_raw() }
 }
 
+/// The media type under which a file with this name is stored as a binary document.
+pub(crate) fn media_type(name: &str) -> String {
+    by_extension(name).unwrap_or(MediaType::UNKNOWN).to_owned()
+}
+
 /// Whether a file is a schema that is neither XML nor JSON. A document with the name of one is not, even if it is malformed.
 #[must_use]
 pub fn is_plain_schema(name: &str, text: &[u8]) -> bool {

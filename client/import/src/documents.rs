@@ -9,14 +9,13 @@ use crate::kinds::media_type_unless_document;
 use crate::marklogic::Storage;
 use crate::naming::Naming;
 use crate::place::{Counter, Place};
-use crate::position::{Origin, Position};
+use crate::position::Position;
 use crate::record::{self, Halt, Record};
 use crate::scanner::Scanner;
 use crate::source::{Failure, Metadata, Refusal, Source, Stop, Take};
 use crate::split::path::SplitPath;
 use crate::split::{json, xml};
 use crate::{binary, from_json};
-use phoenixmldb_types::MediaType;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_xdm::input::{TextReader, decode_text};
 use phoenixmldb_xdm::json::is_json;
@@ -182,7 +181,7 @@ impl Reading {
                 let (metadata, storage) = document.read(&found.name, &self.findings)?;
                 let media_type = match storage {
                     Storage::Parsed => None,
-                    Storage::Binary => Some(binary::by_extension(&found.name).unwrap_or(MediaType::UNKNOWN).to_owned()),
+                    Storage::Binary => Some(binary::media_type(&found.name)),
                     Storage::ByContent => media_type_unless_document(&found.name, &content),
                 };
                 (Some(metadata), media_type)
@@ -190,10 +189,9 @@ impl Reading {
         };
         let is_final = media_type.is_some() || matches!(found.sidecar, Sidecar::MarkLogic(_));
         let content = if is_final { content } else { self.completed(found, content)? };
-        let origin: Option<Origin> = None;
-        let by_content = if media_type.is_some() { None } else { naming.by_content(&content, origin)? };
+        let by_content = if media_type.is_some() { None } else { naming.by_content(&content, None)? };
         let name = by_content.unwrap_or_else(|| found.name.clone());
         let what = format!("{} as {name}", found.path);
-        Ok(Source { what, name, content: content.into(), media_type, metadata, is_numbered_input: false, origin })
+        Ok(Source { what, name, content: content.into(), media_type, metadata, is_numbered_input: false, origin: None })
     }
 }

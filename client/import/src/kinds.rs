@@ -6,7 +6,6 @@ use crate::found::{Found, Kind};
 use crate::json::values::has_values;
 use crate::naming::Naming;
 use crate::place::Place;
-use phoenixmldb_types::MediaType;
 use phoenixmldb_xdm::ParseOptions;
 use phoenixmldb_xdm::json::parse_document;
 use std::path::Path;
@@ -79,7 +78,7 @@ pub(crate) fn media_type_of(
         return Ok(None);
     }
     let is_binary = binary::is_verbatim_text(name) || !is_document(&found.place, name, head, looking);
-    Ok(is_binary.then(|| binary::by_extension(name).unwrap_or(MediaType::UNKNOWN).to_owned()))
+    Ok(is_binary.then(|| binary::media_type(name)))
 }
 
 fn is_document(place: &Place, name: &str, head: &[u8], looking: Looking<'_>) -> bool {
@@ -89,7 +88,8 @@ fn is_document(place: &Place, name: &str, head: &[u8], looking: Looking<'_>) -> 
 /// Whether a file that is not well-formed was meant to be XML or JSON, although its extension does not say so. Web pages,
 /// templates and INI files begin with the same characters.
 fn is_broken_document(name: &str, head: &[u8]) -> bool {
-    let begins = |texts: &[&str]| texts.iter().any(|text| beginning(head).starts_with(text));
+    let beginning = beginning(head);
+    let begins = |texts: &[&str]| texts.iter().any(|text| beginning.starts_with(text));
     let is_other_type =
         binary::by_extension(name).is_some_and(|known| !known.ends_with("xml") && !known.ends_with("json"));
     !is_other_type && begins(&["<", "{\"", "[{"]) && !begins(&["<!doctypehtml", "<html", "<%"])
@@ -151,5 +151,5 @@ pub(crate) fn media_type_unless_document(name: &str, content: &[u8]) -> Option<S
     let is_markup = matches!(Content::of(content), Content::Markup | Content::Json);
     let is_document =
         is_markup && (ends_in(name, &DOCUMENTS) || parse_document(content, &ParseOptions::default()).is_ok());
-    (!is_document).then(|| binary::by_extension(name).unwrap_or(MediaType::UNKNOWN).to_owned())
+    (!is_document).then(|| binary::media_type(name))
 }

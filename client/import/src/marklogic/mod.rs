@@ -52,7 +52,7 @@ pub(crate) fn is_extracted_sidecar(place: &Place) -> bool {
 
 fn is_sidecar(place: &Place) -> bool {
     let marks = ["<com.marklogic.contentpump.documentmetadata", "marklogic.com/rest-api"];
-    place.head().is_ok_and(|head| marks.iter().any(|mark| beginning(&head).contains(mark)))
+    place.head().map(|head| beginning(&head)).is_ok_and(|text| marks.iter().any(|mark| text.contains(mark)))
 }
 
 /// The URI of the document that a sidecar belongs to, and the format in the sidecar's name. `next` is the following entry,
