@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares the XSLT processor with Saxon-HE and xsltproc. docs/internals/benchmarking.md describes the method."""
+"""Compares the XSLT processor with Saxon-HE and xsltproc. tests/bench/README.md describes the method."""
 
 import argparse
 import json

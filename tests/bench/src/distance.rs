@@ -197,7 +197,7 @@ impl Report {
         let text = format!(
             "Three nodes are in three zones, and `sharding.leaderZone` names one of them. Figures count round trips \
              between nodes: the latency that a round trip of {ms} ms adds to an operation, divided by {ms} ms. See the \
-             [method](../internals/benchmarking.md#contention-and-distance)."
+             [method](../../tests/bench/README.md#contention-and-distance)."
         );
         vec![paragraph(&text), table(&head, 1, &self.distance.iter().map(row).collect::<Vec<_>>())]
     }

@@ -1,7 +1,7 @@
 //! Measures a container that exceeds the caches, on one node and in PostgreSQL under the same memory and CPU limits.
 //!
 //! The systems take turns step by step, and only one server runs at a time. The code is synchronous, because it does
-//! one thing at a time and talks to PostgreSQL through pipes. `docs/internals/benchmarking.md` describes the method.
+//! one thing at a time and talks to PostgreSQL through pipes. `tests/bench/README.md` describes the method.
 //!
 //! | file | what |
 //! |---|---|

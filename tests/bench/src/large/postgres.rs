@@ -30,7 +30,7 @@ impl<'a> Postgres<'a> {
         Self { server, confinement, memory_bytes, process: None, session: None }
     }
 
-    /// The settings that differ from the defaults. `docs/internals/benchmarking.md` gives the reasons.
+    /// The settings that differ from the defaults. `tests/bench/README.md` gives the reasons.
     fn settings(&self) -> Vec<String> {
         let memory_kib = self.memory_bytes >> 10;
         let workers = self.confinement.cores.len() - 1;

@@ -116,7 +116,7 @@ impl Report {
              expression indexes, a GIN text index and a quarter of the memory as shared buffers. The server restarts \
              before the first run of each query, and every answer is checked. The value indexes cover the identifier, \
              the total and the status, but not the keys of \"ten groups\" and \"n/10 groups\". Most figures are \
-             single measurements. See [Large containers](../internals/benchmarking.md#large-containers) for the method."
+             single measurements. See [Large containers](../../tests/bench/README.md#large-containers) for the method."
         ))
     }
 

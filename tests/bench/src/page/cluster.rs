@@ -145,7 +145,7 @@ pub(super) fn contention(report: &Value) -> Result<Section> {
         "Clients write the same documents on three nodes, and the same rows in PostgreSQL with a synchronous standby. A \
          round trip between servers takes {} ms. Each figure is one measurement of {} s. Writes that failed despite \
          retries: {failures} in PhoenixmlDb and {peer_failures} in PostgreSQL. See the \
-         [method](../internals/benchmarking.md#contention-and-distance).",
+         [method](../../tests/bench/README.md#contention-and-distance).",
         number(report, "/round_trip_ms")?,
         number(report, "/seconds")?
     );

@@ -119,7 +119,7 @@ pub(super) fn xmark(report: &Value) -> Result<Section> {
         "XMark queries one auction document, here of {} MB. The document and the queries were written from the published \
          description, so the figures are not comparable with other XMark results. Each engine holds the document in \
          memory and runs without a server. Each query repeats for {} s and can reuse the caches of its first run. \
-         See the [method](../internals/benchmarking.md#xquery-benchmarks).",
+         See the [method](../../tests/bench/README.md#xquery-benchmarks).",
         figure(number(report, "/document_bytes")? / 1e6),
         number(report, "/budget_ms")? / 1e3
     );

@@ -53,7 +53,7 @@ pub(super) fn everyday(report: &Value) -> Result<Section> {
          is the {} newest orders of a customer. The transaction reads and rewrites a customer, and adds an order. Each \
          client is a process with the system's Python driver, which for PhoenixmlDb uses HTTP. Every answer is checked, \
          and every write is read back. Each figure is one measurement of {} s. See the \
-         [method](../internals/benchmarking.md#everyday-requests).",
+         [method](../../tests/bench/README.md#everyday-requests).",
         whole(number(report, "/orders")?),
         whole(number(report, "/order_bytes")?),
         number(report, "/page_orders")?,
@@ -106,7 +106,7 @@ pub(super) fn scaleout(report: &Value) -> Result<Section> {
          what the idle cluster uses in the same time. A shard request is a read, a write or a query fragment that one \
          shard handles; a call between nodes can carry several. So that all nodes fit on one machine, the heartbeat \
          interval is raised to {} ms, which lowers the idle cost. See the \
-         [method](../internals/benchmarking.md#cost-by-cluster-size).",
+         [method](../../tests/bench/README.md#cost-by-cluster-size).",
         number(report, "/shards_per_node")?,
         whole(number(report, "/orders")?),
         number(report, "/seconds")?,
