@@ -486,7 +486,8 @@ fn every_file_that_a_document_names_exists() {
     let known: BTreeSet<String> = files("").iter().map(|path| name(path)).collect();
     let is_page = |path: &&PathBuf| {
         let name = name(path);
-        name.starts_with("docs/") || ["README.md", "CONTRIBUTING.md"].contains(&name.as_str())
+        let is_guide = ["README.md", "CONTRIBUTING.md", "tests/bench/README.md"].contains(&name.as_str());
+        is_guide || name.starts_with("docs/") || name.ends_with("/FORMAT.md")
     };
     let mut gone = Vec::new();
     for page in files(".md").iter().filter(is_page) {

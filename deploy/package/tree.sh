@@ -20,6 +20,7 @@ stage_documentation() {
     cp -r README.md CHANGELOG.md CONTRIBUTING.md LICENSE docs "$1/"
     # The manual links to these.
     cp --parents deploy/helm/phoenixmldb/values.yaml deploy/observability/alerts.yml "$1/"
+    cp --parents tests/bench/README.md {dataplane/store,dataplane/shard,raft,controlplane/state}/FORMAT.md "$1/"
     deploy/package/licenses.py "${@:2}" >"$1/THIRD-PARTY-LICENSES"
 }
 

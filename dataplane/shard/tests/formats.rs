@@ -1,4 +1,4 @@
-//! The bytes of commands and outcomes, compared with bytes that were written by hand from `docs/internals/formats.md`.
+//! The bytes of commands and outcomes, compared with bytes that were written by hand from `dataplane/shard/FORMAT.md`.
 //!
 //! Logs and sessions of released versions hold these bytes, so a difference here means that a new release cannot read the
 //! data of an old one.
