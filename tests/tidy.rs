@@ -439,6 +439,9 @@ fn links_between_documents_resolve() {
                 broken.push(format!("{}: {link}", name(path)));
             }
         }
+        // A link with whitespace in its destination is not parsed as one, and remains in the text.
+        let malformed = page.prose.iter().filter(|text| text.contains("]("));
+        broken.extend(malformed.map(|text| format!("{}: {text}", name(path))));
     }
     assert!(broken.is_empty(), "these links do not resolve:\n{}", broken.join("\n"));
 }

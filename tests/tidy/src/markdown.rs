@@ -78,4 +78,9 @@ mod tests {
         assert_eq!(page.links, ["c.md#d"]);
         assert_eq!(page.prose, ["See a b and …."]);
     }
+
+    #[test]
+    fn a_link_with_a_space_in_its_destination_remains_in_the_prose() {
+        assert_eq!(Page::parse("See [a](b- c.md).\n").prose, ["See [a](b- c.md)."]);
+    }
 }
