@@ -17,11 +17,9 @@ import io.phoenixmldb.client.NewDocument;
 import io.phoenixmldb.client.PathDescription;
 import io.phoenixmldb.client.PhoenixmlClient;
 import io.phoenixmldb.client.Query;
-import io.phoenixmldb.client.QueryResult;
 import io.phoenixmldb.client.ValidationMode;
 import io.phoenixmldb.client.ValidationReport;
 import java.io.IOException;
-import java.lang.reflect.RecordComponent;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -29,7 +27,6 @@ import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.function.Function;
 import java.util.stream.IntStream;
-import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
 /** The settings, schemas, indexes and deletion of containers. */
@@ -140,14 +137,6 @@ final class ContainerTest extends ClusterFixture {
         assertTrue(db.dropIndexIfExists(container, "recent"));
         assertFalse(db.dropIndexIfExists(container, "recent"));
         assertInvalid("cannot be empty", () -> db.dropIndex(container, ".."));
-    }
-
-    /** Another component would break the record patterns of programs written for 0.5.0. */
-    @Test
-    void aQueryResultKeepsItsReleasedComponents() {
-        assertEquals(
-                List.of("items", "truncated", "documentsChanged", "readTimestamp", "staleness", "warnings"),
-                Stream.of(QueryResult.class.getRecordComponents()).map(RecordComponent::getName).toList());
     }
 
     @Test

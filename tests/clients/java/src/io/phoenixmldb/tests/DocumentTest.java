@@ -130,7 +130,7 @@ final class DocumentTest extends ClusterFixture {
     }
 
     @Test
-    void aBulkLoadThrowsIfAnOlderServerListsRejectionsInASuccess() throws IOException {
+    void aBulkLoadThrowsIfASuccessListsRejections() throws IOException {
         String errors = "[{\"name\":\"a\",\"code\":\"MALFORMED_DOCUMENT\",\"detail\":\"not closed\"}]";
         try (var node = new RawNode(RawNode.ok("{\"stored\":0,\"errors\":" + errors + "}"));
                 var client = node.client().build()) {

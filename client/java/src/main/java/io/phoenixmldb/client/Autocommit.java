@@ -23,9 +23,9 @@ final class Autocommit {
             return Optional.empty();
         }
         // The client outwaits the server, whose timeout proves that the attempt has committed nothing.
-        // A node skips an update whose result it could not replay. Versions before 0.6.0 reject the parameter.
+        // A node skips an update whose result it could not replay.
         Request request = query.request("/v1/update")
-                .optionalParameter("replayable", true)
+                .parameter("replayable", true)
                 .parameter("isolation", query.isolation)
                 .writes(Effect.AUTOCOMMIT, client.session)
                 .serverTimeout(query.timeoutIn(settings))

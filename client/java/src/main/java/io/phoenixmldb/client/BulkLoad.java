@@ -79,7 +79,7 @@ final class BulkLoad {
         batched = 0;
     }
 
-    /** Rejections do not end the load. Servers up to version 0.6.0 list them in a response that has no error code. */
+    /** Rejections do not end the load, whether or not the response that lists them has an error code. */
     private static BulkLoadResult readOutcome(Response response) throws IOException, ProblemException {
         Json outcome = response.json();
         if (outcome.has("code") && !outcome.text("code").equals(DocumentsRejectedException.CODE)) {

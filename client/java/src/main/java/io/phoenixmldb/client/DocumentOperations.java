@@ -237,7 +237,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
     /** Returns CSV in the chosen form; see {@link #queryCsv(Query)}. */
     public String queryCsv(Query query, CsvOptions options) {
         Request request = readQuery(query).parameters(options.parameters);
-        return send(request.header("Accept", ResultReader.FRAMED_CSV + ", text/csv"), ResultReader::readCsv);
+        return send(request.header("Accept", ResultReader.FRAMED_CSV), ResultReader::readCsv);
     }
 
     /** Runs an updating query without variables; see {@link #update(Query)}. */

@@ -155,7 +155,6 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
      */
     public ContainerDescription describe(String container, String prefix, String path, DescriptionView view) {
         Objects.requireNonNull(prefix, "prefix");
-        // Servers up to version 0.6.0 reject the last two parameters.
         var request = new Request("GET", Routes.container(container) + "/structure")
                 .parameter("prefix", prefix)
                 .parameter("path", path.isEmpty() ? null : path)

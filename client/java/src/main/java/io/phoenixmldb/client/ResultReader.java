@@ -44,10 +44,6 @@ final class ResultReader {
     }
 
     static String readCsv(Response response) throws IOException, ProblemException {
-        if (!response.header("Content-Type").orElse("").startsWith(FRAMED_CSV)) {
-            // Version 0.3.0 sends plain CSV.
-            return StoredDocument.textOf(response);
-        }
         var reader = new ResultReader(response);
         var csv = new StringBuilder();
         for (Json line = reader.nextLine(); line != null; line = reader.nextLine()) {

@@ -35,21 +35,14 @@ record TransactionRunner(PhoenixmlClient client, TransactionOptions options) {
 
     /** Names the predecessor that has lost a conflict, if any, so that the retry queues for its documents. */
     private TransactionControl begin(TransactionControl conflicted) {
-        if (options.conflictRetries > 0) {
-            Map<String, Object> members = Arguments.with(options.members, "willRetry", true);
-            try {
-                // A retry runs on the node of its predecessor, so any other node would forward all of its requests.
-                return conflicted == null
-                        ? TransactionControl.begin(client, members, null)
-                        : TransactionControl.begin(
-                                client, Arguments.with(members, "retryOf", conflicted.id()), conflicted.coordinator());
-            } catch (PhoenixmlException e) {
-                // Nodes up to version 0.4 reject these members. Any other invalid argument is reported again below.
-                if (!e.problem().is("INVALID_ARGUMENT")) {
-                    throw e;
-                }
-            }
+        if (options.conflictRetries == 0) {
+            return TransactionControl.begin(client, options.members, null);
         }
-        return TransactionControl.begin(client, options.members, null);
+        Map<String, Object> members = Arguments.with(options.members, "willRetry", true);
+        // A retry runs on the node of its predecessor, so any other node would forward all of its requests.
+        return conflicted == null
+                ? TransactionControl.begin(client, members, null)
+                : TransactionControl.begin(
+                        client, Arguments.with(members, "retryOf", conflicted.id()), conflicted.coordinator());
     }
 }

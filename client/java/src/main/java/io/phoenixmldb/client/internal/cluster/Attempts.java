@@ -28,7 +28,6 @@ final class Attempts {
     private final ConnectionPool connections;
     private final NodePool nodes;
     private final Background background;
-    private volatile boolean hasSeenClusterHeader;
     private volatile boolean hasSeenProxy;
 
     Attempts(String authorization, ConnectionPool connections, NodePool nodes, Background background) {
@@ -50,9 +49,7 @@ final class Attempts {
         watchdog.start(deadline);
         try {
             Response response = exchange.send(request.method, request.target(), headers, request.body);
-            if (clusterOf(response).map(named -> nodes.identified(node, named)).orElse(false)) {
-                hasSeenClusterHeader = true;
-            }
+            clusterOf(response).ifPresent(named -> nodes.identified(node, named));
             // A node sends neither header.
             if (response.header("Server").isPresent() || response.header("Via").isPresent()) {
                 hasSeenProxy = true;
@@ -78,11 +75,6 @@ final class Attempts {
                 exchange.abort();
             }
         }
-    }
-
-    /** Whether the cluster is recent enough to identify itself to callers without credentials. */
-    boolean hasSeenClusterHeader() {
-        return hasSeenClusterHeader;
     }
 
     boolean hasSeenProxy() {

@@ -20,14 +20,10 @@ final class Discovery {
     /** Verifying an address must leave time to try another node. */
     private static final Duration VERIFICATION_TIMEOUT = Duration.ofSeconds(5);
 
-    /** Far above the topology of any cluster. An unverified address may lead to any server. */
+    /** Far above the topology of any cluster. */
     private static final int TOPOLOGY_BYTES_MAX = 16 << 20;
 
     private record Topology(String incarnation, List<String> dataNodes, Leaders leaders) {
-        static Request request() {
-            return new Request("GET", "/v1/topology");
-        }
-
         static Topology read(Response response) throws IOException {
             Json json = response.json(TOPOLOGY_BYTES_MAX);
             if (!Request.isHeaderValue(json.text("incarnation"))) {
@@ -78,7 +74,8 @@ final class Discovery {
             if (choice.trusted()) {
                 return choice.incarnation();
             }
-            incarnation = named.isPresent() ? named.get() : askForIncarnation(node, state.healthTimeout(), limit);
+            incarnation = named.orElseThrow(
+                    () -> new Failure(Failure.Kind.LOST, "the node does not name its cluster", false, null));
         } catch (Failure e) {
             String reason = (e.problem == null ? "" : "its cluster could not be verified: ") + e.getMessage();
             throw e.is("FORMING") ? e : new Failure(Failure.Kind.SKIPPED, reason, false, e.getCause());
@@ -94,23 +91,8 @@ final class Discovery {
         return Attempts.clusterOf(response);
     }
 
-    /** Identifies a node of version 0.3.0, which names its cluster only in the topology. */
-    private String askForIncarnation(Node node, Duration healthTimeout, Deadline limit) throws Failure {
-        try {
-            Request anonymous = Topology.request().anonymous();
-            return attempts.run(node, anonymous, Topology::read, healthTimeout, limit).incarnation();
-        } catch (Failure e) {
-            // Credentials go only to a server with a trusted certificate, unless the cluster offers no other way.
-            boolean mayAuthenticate = node.encrypted() || !attempts.hasSeenClusterHeader();
-            if (!e.is("UNAUTHENTICATED") || settings.authorization() == null || !mayAuthenticate) {
-                throw e;
-            }
-            return attempts.run(node, Topology.request(), Topology::read, healthTimeout, limit).incarnation();
-        }
-    }
-
     private void refresh(Node source) {
-        Request request = Topology.request().header(Attempts.CLUSTER_HEADER, nodes.incarnation());
+        Request request = new Request("GET", "/v1/topology").header(Attempts.CLUSTER_HEADER, nodes.incarnation());
         Duration timeout = settings.connectTimeout();
         try {
             Topology topology = attempts.run(source, request, Topology::read, timeout, Deadline.after(timeout));

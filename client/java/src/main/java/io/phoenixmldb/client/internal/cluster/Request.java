@@ -32,7 +32,6 @@ public final class Request {
     private Document document;
     private boolean readsDocuments;
     private boolean marksStale;
-    private String optionalParameter;
     private final String path;
     private final Map<String, Object> parameters = new LinkedHashMap<>();
 
@@ -45,12 +44,6 @@ public final class Request {
     public Request parameter(String name, Object value) {
         parameters.compute(name, (key, previous) -> value);
         return this;
-    }
-
-    /** Sets a URL parameter that is left out if a node rejects it. */
-    public Request optionalParameter(String name, Object value) {
-        optionalParameter = name;
-        return parameter(name, value);
     }
 
     public Request parameters(Map<String, ?> values) {
@@ -138,19 +131,11 @@ public final class Request {
         return this;
     }
 
-    /** Names the default, because up to version 0.6.0 a node would otherwise fall back by itself. */
+    /** Names the default, so that only the client decides when a read falls back to a stale one. */
     void applyDefaultConsistency() {
         if (readsDocuments && !inTransaction && parameters.putIfAbsent("consistency", "strong") == null) {
             mayFallBack = marksStale;
         }
-    }
-
-    /** Removes the optional parameter if the failure rejects it, and returns whether it did. */
-    boolean dropRejectedParameter(Failure failure) {
-        return optionalParameter != null
-                && failure.is("INVALID_ARGUMENT")
-                && failure.problem.detail().contains(optionalParameter)
-                && parameters.remove(optionalParameter) != null;
     }
 
     /** The document whose leader gets the first attempt. A transaction has its node, and a stale read needs none. */

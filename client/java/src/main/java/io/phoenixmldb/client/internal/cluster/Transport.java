@@ -53,9 +53,6 @@ public final class Transport {
                     Node node = choice.node();
                     Node leader = learnFrom(node, failure, deadline);
                     request.prefer(leader);
-                    if (request.dropRejectedParameter(failure)) {
-                        continue;
-                    }
                     if (failure.kind == Failure.Kind.ANSWERED && (settings.hasUrl() || attempts.hasSeenProxy())) {
                         state.relayed();
                     }
