@@ -10,6 +10,7 @@ import io.phoenixmldb.client.ChangeFeed;
 import io.phoenixmldb.client.Content;
 import io.phoenixmldb.client.Item;
 import io.phoenixmldb.client.PhoenixmlClient;
+import io.phoenixmldb.client.PutOptions;
 import io.phoenixmldb.client.Query;
 import io.phoenixmldb.client.StoredDocument;
 import io.phoenixmldb.client.Transaction;
@@ -74,6 +75,19 @@ final class ConnectionTest {
             assertEquals(List.of(), db.patch("c", "a", "{}").warnings());
             assertSame(used.get(0), used.get(1));
             assertEquals("r", db.patch("c", "a", "{}").warnings().get(0).reason());
+        }
+    }
+
+    @Test
+    void versionZeroIsNeverSentAsAnEntityTag() throws IOException {
+        try (var node = new RawNode(Socket::close, RawNode.ok(RawNode.INFO)); var db = node.client().build()) {
+            db.put("c", "a", Content.of("<a/>"), PutOptions.defaults().ifVersion(7).ifVersion(0));
+            for (String request : node.requests) {
+                assertTrue(request.contains("If-None-Match: *\r\n") && !request.contains("If-Match"), request);
+            }
+            assertCode("VERSION_CONFLICT", () -> db.delete("c", "a", 0));
+            assertCode("VERSION_CONFLICT", () -> db.patch("c", "a", "{}", 0));
+            assertEquals(2, node.requests.size());
         }
     }
 

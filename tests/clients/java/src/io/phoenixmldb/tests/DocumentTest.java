@@ -76,6 +76,19 @@ final class DocumentTest extends ClusterFixture {
     }
 
     @Test
+    void versionZeroOnlyCreates() {
+        PutOptions missing = PutOptions.defaults().ifVersion(0);
+        long first = db.put(container, "a", Content.of("<a/>"), missing).version();
+        assertThrows(ConditionFailedException.class, () -> db.put(container, "a", Content.of("<b/>"), missing));
+        db.runInTransaction(txn -> {
+            txn.put(container, "b", Content.of("<b/>"), missing);
+            assertThrows(ConditionFailedException.class, () -> txn.put(container, "a", Content.of("<b/>"), missing));
+        });
+        assertEquals("<a/><b/>", text("a") + text("b"));
+        db.put(container, "a", Content.of("<c/>"), missing.ifVersion(first));
+    }
+
+    @Test
     void everyKindOfContentKeepsItsCharacters(@TempDir Path directory) throws Exception {
         String xml = "<html><br/><!--é-->é😀</html>";
         String declared = "<?xml version='1.0' encoding='ISO-8859-1'?>" + xml.replace("😀", "&#x1F600;");

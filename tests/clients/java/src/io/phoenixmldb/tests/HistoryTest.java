@@ -68,6 +68,17 @@ final class HistoryTest extends ClusterFixture {
     }
 
     @Test
+    void aDocumentWithItsOwnMediaTypeReturnsAsJson() {
+        var typed = Map.of("http:content-type", "application/ld+json");
+        long first = db.put(container, "a", Content.of("{}"), PutOptions.defaults().metadata(typed)).version();
+        db.delete(container, "a");
+        db.revert(container, "a", first);
+        assertEquals("{}", text("a"));
+        assertEquals(Optional.empty(), db.get(container, "a").info().mediaType());
+        assertEquals(typed, db.metadata(container, "a"));
+    }
+
+    @Test
     void versionsAreFetchedPageByPage() throws IOException {
         String page = "{\"versions\":[{\"type\":\"put\",\"version\":\"%s\",\"modifiedMs\":1,\"bytes\":4}],\"more\":%s}";
         try (var node = new RawNode(RawNode.ok(page.formatted(9, true)), RawNode.ok(page.formatted(7, false)));

@@ -1,6 +1,7 @@
 package io.phoenixmldb.client;
 
 import io.phoenixmldb.client.internal.cluster.Effect;
+import io.phoenixmldb.client.internal.cluster.Problem;
 import io.phoenixmldb.client.internal.cluster.ProblemException;
 import io.phoenixmldb.client.internal.cluster.Request;
 import io.phoenixmldb.client.internal.cluster.ResponseReader;
@@ -51,7 +52,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
      */
     public DocumentInfo put(String container, String name, Content content, PutOptions options) {
         Request request = writeDocument("PUT", container, name);
-        options.headers.forEach(request::header);
+        options.addTo(request);
         content.addTo(request);
         return sendJson(request, json -> DocumentInfo.from(json, name));
     }
@@ -70,8 +71,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
      * @throws ConditionFailedException if it has another version
      */
     public PatchResult patch(String container, String name, String json, long ifVersion) {
-        Request request = patchRequest(container, name, json);
-        return send(request.header("If-Match", PutOptions.entityTag(ifVersion)), PatchResult::read);
+        return send(requiring(ifVersion, patchRequest(container, name, json)), PatchResult::read);
     }
 
     /** Applies a merge patch made of maps, collections, strings, numbers, booleans and null. */
@@ -169,8 +169,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
      * @throws ConditionFailedException if it has another version
      */
     public void delete(String container, String name, long ifVersion) {
-        Request request = writeDocument("DELETE", container, name);
-        sendDelete(request.header("If-Match", PutOptions.entityTag(ifVersion)));
+        sendDelete(requiring(ifVersion, writeDocument("DELETE", container, name)));
     }
 
     /** Deletes a document, and returns whether it existed. */
@@ -297,6 +296,14 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
         return writeDocument("PATCH", container, name)
                 .writes(patchEffect(), session)
                 .body(Body.of(Utf8.encode(Objects.requireNonNull(json, "json"))), "application/json");
+    }
+
+    private static Request requiring(long version, Request request) {
+        if (version == 0) {
+            String help = "pass the version of a committed document, or no version";
+            throw PhoenixmlException.of(Problem.of("VERSION_CONFLICT", "no stored document has version 0", help), null);
+        }
+        return request.header("If-Match", PutOptions.entityTag(version));
     }
 
     private static Request readQuery(Query query) {

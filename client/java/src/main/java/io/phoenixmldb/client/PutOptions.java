@@ -1,5 +1,6 @@
 package io.phoenixmldb.client;
 
+import io.phoenixmldb.client.internal.cluster.Request;
 import io.phoenixmldb.client.internal.text.JsonWriter;
 import java.util.Map;
 
@@ -8,7 +9,7 @@ public final class PutOptions {
     /** Nodes accept 16 KiB of headers, of which the name and the credentials need some. */
     private static final int METADATA_BYTES_MAX = 12 << 10;
 
-    final Map<String, String> headers;
+    private final Map<String, String> headers;
 
     private PutOptions(Map<String, String> headers) {
         this.headers = headers;
@@ -24,7 +25,7 @@ public final class PutOptions {
         return new PutOptions(Arguments.with(headers, "If-None-Match", "*"));
     }
 
-    /** Fails with {@link ConditionFailedException} unless the document has this version. */
+    /** Fails with {@link ConditionFailedException} unless the document has this version, or is missing if it is 0. */
     public PutOptions ifVersion(long version) {
         return new PutOptions(Arguments.with(headers, "If-Match", entityTag(version)));
     }
@@ -35,6 +36,14 @@ public final class PutOptions {
         Arguments.require(json.length() <= METADATA_BYTES_MAX, "the metadata takes " + json.length()
                 + " bytes as JSON, but a put can carry only " + METADATA_BYTES_MAX + "; store it with setMetadata");
         return new PutOptions(Arguments.with(headers, "Phoenixml-Metadata", json));
+    }
+
+    void addTo(Request request) {
+        headers.forEach(request::header);
+        // No document has this entity tag, so If-Match could never hold.
+        if (entityTag(0).equals(headers.get("If-Match"))) {
+            request.header("If-Match", null).header("If-None-Match", "*");
+        }
     }
 
     static boolean canCarry(Map<String, String> metadata) {
