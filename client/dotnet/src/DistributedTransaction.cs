@@ -122,30 +122,21 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
     /// <summary>
     /// Begins an attempt of a retry loop. <paramref name="conflicted"/> is the previous one, if it has lost a conflict.
     /// </summary>
-    internal static async Task<DistributedTransaction> BeginAttemptAsync(
+    internal static Task<DistributedTransaction> BeginAttemptAsync(
         Transport transport,
         TransactionOptions options,
         DistributedTransaction? conflicted,
         CancellationToken cancellationToken)
     {
+        JsonObject body = BeginBody(options);
         if (options.MaxRetries > 0)
         {
-            JsonObject body = BeginBody(options);
             body["willRetry"] = true;
             body["retryOf"] = Json.String(conflicted?.Id);
-            try
-            {
-                // A retry runs on the node of its predecessor, so any other node would forward all of its requests.
-                return await SendBeginAsync(transport, body, conflicted?._coordinator, cancellationToken)
-                    .ConfigureAwait(false);
-            }
-            catch (PhoenixmlDbException error) when (error.Code == "INVALID_ARGUMENT")
-            {
-                // Nodes up to version 0.4 reject these members. Any other invalid argument is reported again below.
-            }
         }
 
-        return await BeginAsync(transport, options, cancellationToken).ConfigureAwait(false);
+        // A retry runs on the node of its predecessor, so any other node would forward all of its requests.
+        return SendBeginAsync(transport, body, conflicted?._coordinator, cancellationToken);
     }
 
     internal static string NameOf(IsolationLevel isolation) => isolation switch

@@ -72,7 +72,7 @@ public abstract partial class DocumentOperations
             .With("fieldDelimiter", options?.Delimiter?.ToString())
             .With("escapeFormulas", options?.EscapeFormulas is { } escapes ? XmlConvert.ToString(escapes) : null);
         return SendAsync(
-            WithQuery(request, query, options, $"{ResultReader.FramedCsv}, text/csv"),
+            WithQuery(request, query, options, ResultReader.FramedCsv),
             ResultReader.ReadCsvAsync,
             cancellationToken);
     }

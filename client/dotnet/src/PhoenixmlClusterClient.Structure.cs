@@ -25,7 +25,7 @@ public sealed partial class PhoenixmlClusterClient
             new Request(HttpMethod.Get, $"{PathOf(container)}/structure")
                 .With("prefix", prefix)
                 .With("path", path)
-                // Servers up to version 0.6.0 reject this parameter.
+                // A server of 0.6.0 rejects this parameter.
                 .With("view", view == DescriptionView.Paths ? null : view.ToString().ToLowerInvariant()),
             ContainerDescription.From,
             cancellationToken);

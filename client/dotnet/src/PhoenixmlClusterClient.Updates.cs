@@ -41,13 +41,13 @@ public sealed partial class PhoenixmlClusterClient
     private async Task<QueryResult?> TryAutocommitAsync(
         string query, QueryOptions options, TimeSpan timeout, CancellationToken cancellationToken)
     {
+        // A node skips an update whose result it could not replay.
         Request update = Write(HttpMethod.Post, "/v1/update")
+            .With("replayable", "true")
             .With("isolation", DistributedTransaction.NameOf(options.IsolationLevel));
         Request request = WithQuery(update, query, options) with
         {
             Effect = Effect.Autocommit,
-            // A node skips an update whose result it could not replay. Versions before 0.6.0 reject the parameter.
-            OptionalFlag = "replayable",
             // The client outwaits the server, whose timeout proves that the attempt has committed nothing.
             ServerTimeout = timeout,
             Timeout = timeout + Options.RequestTimeout,

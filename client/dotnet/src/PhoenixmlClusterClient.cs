@@ -179,7 +179,7 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
         var total = new BulkLoadResult(stored, rejected) { Warnings = warnings };
         return rejected.Count == 0 ? total : throw new DocumentsRejectedException(total);
 
-        // Rejections do not end the load. Servers up to version 0.6.0 list them in a response that has no error code.
+        // Rejections do not end the load, whether or not their response has an error code.
         static BulkLoadResult Outcome(JsonElement json) =>
             json.NonEmptyText("code") is null or DocumentsRejectedException.ErrorCode
                 ? BulkLoadResult.From(json)

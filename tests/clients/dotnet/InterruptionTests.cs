@@ -68,14 +68,6 @@ internal static class InterruptionTests
         await ThrowsAsync<XQueryException>(() => client.QueryStreamAsync("1").CountAsync().AsTask());
     }
 
-    public static async Task PlainCsvFromAnEarlierVersionIsDecodedByItsCharset()
-    {
-        var node = new ScriptedNode("HTTP/1.1 200 OK\r\nContent-Type: text/csv; charset=windows-1252\r\n\r\né");
-        using PhoenixmlClusterClient client = node.Connect();
-        // The scripted node writes UTF-8.
-        Equal("Ã©", await client.QueryCsvAsync("1"));
-    }
-
     public static async Task LeavingAStreamedQueryClosesItsConnection()
     {
         var node = new ScriptedNode(Ok(Item) + Stall);

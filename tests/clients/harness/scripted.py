@@ -135,9 +135,6 @@ def _success(route: str, request: Request, state: str) -> Response:
             return Response(204, {"ETag": '"7"'})
         case "delete":
             return _json(200, {"deleted": True})
-        case "query" if "text/csv" in request.headers.get("accept", ""):
-            # As from version 0.3.0.
-            return Response(200, {"Content-Type": "text/csv; charset=utf-16"}, "\ufeffé\n".encode("utf-16-be"))
         case "health":
             return _json(200, {"status": "healthy"})
         case "query" if is_stale:
@@ -178,8 +175,6 @@ class ScriptedNodes:
         self.original_names: dict[str, str] = {}
         self.compact_containers: list[str] = []
         self.incarnations = ["ours"] * 3
-        self.versions = ["current"] * 3
-        """A node of "0.3.0" neither sends nor checks the header Phoenixml-Cluster."""
         self.requires_login = False
         self.keeps_connections = True
         self.frozen: set[int] = set()
@@ -211,7 +206,7 @@ class ScriptedNodes:
             self._closing.wait()
             return None
         response = self._perform(answer, node, route, request)
-        if response is None or self.versions[node] == "0.3.0" or answer.startswith(("status", "empty-grpc")):
+        if response is None or answer.startswith("status"):
             return response
         closing = {} if self.keeps_connections else {"Connection": "close"}
         return replace(response, headers={**response.headers, **closing, "Phoenixml-Cluster": self.incarnations[node]})
@@ -222,7 +217,7 @@ class ScriptedNodes:
         incarnation = self.incarnations[received.node]
         if received.route == "health":
             return "ok"
-        if self.versions[received.node] != "0.3.0" and headers.get("phoenixml-cluster", incarnation) != incarnation:
+        if headers.get("phoenixml-cluster", incarnation) != incarnation:
             return "WRONG_CLUSTER"
         if self.requires_login and "authorization" not in headers:
             return "UNAUTHENTICATED"
@@ -240,12 +235,6 @@ class ScriptedNodes:
                 return _success(route, request, "committed")
             case ["id", transaction_id]:
                 return _json(201, {**TRANSACTION, "id": transaction_id, "state": "open"})
-            case ["only", *members]:
-                has_others = json.loads(request.body).keys() - set(members)
-                return self._perform("INVALID_ARGUMENT" if has_others else "ok", node, route, request)
-            case ["unknown", name]:
-                rejection = f"INVALID_ARGUMENT detail={name}"
-                return self._perform(rejection if option(request, name) else "ok", node, route, request)
             case ["minority"]:
                 is_stale = option(request, "consistency") == "stale"
                 return self._perform("ok" if is_stale else "NO_QUORUM answering=a silent=b,c", node, route, request)
@@ -272,8 +261,6 @@ class ScriptedNodes:
                 return Response(whole.status, whole.headers, whole.body[:2], missing_bytes=len(whole.body) - 2)
             case ["no-summary"]:
                 return _result(request, None)
-            case ["empty-grpc"]:
-                return Response(200, {"Content-Type": "application/grpc", "grpc-status": "12"})
             case ["status", status]:
                 return Response(int(status), {"Content-Type": "text/html"}, b"<h1>From a proxy</h1>")
             case ["late", code]:
@@ -291,10 +278,8 @@ class ScriptedNodes:
             for first, last, at in self.shards
         ]
         cluster = {"clusterId": "c", "incarnation": self.incarnations[node], "epoch": 1, "formed": True}
-        # Servers before version 0.6.0 omit these members.
         placement = {"originalNames": self.original_names, "compactContainers": self.compact_containers}
-        names = {member: value for member, value in placement.items() if value}
-        return {**cluster, "nodes": nodes, "shards": shards, **names}
+        return {**cluster, "nodes": nodes, "shards": shards, **placement}
 
     def _problem(self, node: int, code: str, details: Sequence[str]) -> dict[str, Any]:
         status, retry = PROBLEMS[code]

@@ -105,11 +105,6 @@ def test_a_document_stream_may_outlast_the_timeout() -> None:
             assert document.read() == b"<a/>"
 
 
-def test_plain_csv_from_an_earlier_version_is_decoded_by_its_charset() -> None:
-    with ScriptedNodes({}) as nodes, Client(nodes.addresses) as db:
-        assert db.query_csv("'é'") == "é\n"
-
-
 def test_a_restarting_node_behind_a_load_balancer_uses_up_no_retries() -> None:
     script = {"query": ["FORMING", "FORMING", "ok"]}
     with ScriptedNodes(script) as nodes, Client(f"http://{nodes.addresses[0]}", max_retries=1) as db:

@@ -8,8 +8,6 @@ from harness import Driver, DriverError, ScriptedNodes, wait_until
 
 DOCUMENT = {"container": "c", "name": "a.xml"}
 
-either_version = pytest.mark.parametrize("version", ["0.3.0", "current"])
-
 
 @pytest.fixture
 def nodes() -> Iterator[ScriptedNodes]:
@@ -38,10 +36,8 @@ def nodes_with_credentials(nodes: ScriptedNodes) -> set[int]:
     return {seen.node for seen in nodes.seen if "authorization" in seen.request.headers}
 
 
-@either_version
 @pytest.mark.parametrize("login", ["", ";ApiKey=pxk_1"])
-def test_a_client_discovers_other_nodes(driver: Driver, nodes: ScriptedNodes, version: str, login: str) -> None:
-    nodes.versions = [version] * 3
+def test_a_client_discovers_other_nodes(driver: Driver, nodes: ScriptedNodes, login: str) -> None:
     nodes.requires_login = bool(login)
     driver.call("connect", connection=f"Host={nodes.addresses[0]}{login}")
     wait_for_callees(driver, nodes, {0, 1, 2})
@@ -61,32 +57,25 @@ def test_a_seed_on_the_minority_side_leads_to_the_majority(driver: Driver) -> No
     assert nodes.received[-1].node != 0
 
 
-@either_version
-def test_an_address_in_another_cluster_gets_no_request_and_no_credentials(
-    driver: Driver, nodes: ScriptedNodes, version: str
-) -> None:
-    nodes.versions = [version] * 3
+def test_an_address_in_another_cluster_gets_no_request_and_no_credentials(driver: Driver, nodes: ScriptedNodes) -> None:
     nodes.incarnations[1] = "theirs"
     driver.call("connect", connection=f"Host={nodes.addresses[0]};ApiKey=pxk_1", maxRetries=0)
     wait_for_callees(driver, nodes, {0, 2})
     assert nodes_with_credentials(nodes) == {0, 2}
 
 
-def test_credentials_are_not_sent_in_the_clear_to_identify_an_earlier_version(
-    driver: Driver, nodes: ScriptedNodes
-) -> None:
-    nodes.versions[1] = "0.3.0"
-    nodes.requires_login = True
+def test_an_address_that_names_no_cluster_gets_no_credentials(driver: Driver, nodes: ScriptedNodes) -> None:
+    nodes.incarnations[1] = ""
     driver.call("connect", connection=f"Host={nodes.addresses[0]};ApiKey=pxk_1", maxRetries=0)
     wait_for_callees(driver, nodes, {0, 2})
     assert nodes_with_credentials(nodes) == {0, 2}
+    assert {seen.route for seen in nodes.seen if seen.node == 1} == {"health"}
 
 
 def test_a_named_leader_is_verified_too(driver: Driver) -> None:
     with ScriptedNodes({"put": ["NOT_LEADER leader_address=1", "ok"]}) as nodes:
         nodes.advertised = nodes.addresses[:1]
         nodes.incarnations[1] = "theirs"
-        nodes.versions[1] = "0.3.0"
         driver.call("connect", connection=f"Host={nodes.addresses[0]}")
         assert callees(driver, nodes) == {0}
 

@@ -41,24 +41,19 @@ internal sealed record Request(HttpMethod Method, string Target)
 
     public ReadConsistency Consistency { get; init; }
 
-    /// <summary>A URL parameter with the value true, which is left out if a node rejects it.</summary>
-    public string? OptionalFlag { get; init; }
-
     /// <summary>A problem document may be long, and one with status 422 is read like a success.</summary>
     public bool ListsRejections { get; init; }
 
     public bool MayFallBack => MarksStale && !IsInTransaction && Consistency == ReadConsistency.Default;
 
     /// <summary>The target with the parameters that can change between attempts.</summary>
-    public string AttemptTarget => (OptionalFlag is null ? this : With(OptionalFlag, "true"))
-        .With("consistency", Consistency switch
-        {
-            ReadConsistency.Strong => "strong",
-            ReadConsistency.Stale => "stale",
-            // Up to version 0.6.0, a node would otherwise fall back by itself.
-            _ => ReadsDocuments && !IsInTransaction ? "strong" : null,
-        })
-        .Target;
+    public string AttemptTarget => With("consistency", Consistency switch
+    {
+        ReadConsistency.Strong => "strong",
+        ReadConsistency.Stale => "stale",
+        // A node of 0.6.0 would otherwise fall back by itself.
+        _ => ReadsDocuments && !IsInTransaction ? "strong" : null,
+    }).Target;
 
     /// <summary>Escapes a name for use in a path.</summary>
     public static string Segment(string name, [CallerArgumentExpression(nameof(name))] string? parameter = null)

@@ -42,12 +42,6 @@ internal sealed class ResultReader(Stream body) : IDisposable
 
     public static async Task<string> ReadCsvAsync(Response response, CancellationToken cancellationToken)
     {
-        if (response.Content.Headers.ContentType?.MediaType != FramedCsv)
-        {
-            // Version 0.3.0 sends plain CSV.
-            return await response.ReadTextAsync(cancellationToken).ConfigureAwait(false);
-        }
-
         using var reader = new ResultReader(
             await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false));
         var csv = new StringBuilder();

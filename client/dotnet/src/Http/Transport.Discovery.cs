@@ -16,8 +16,6 @@ internal sealed partial class Transport
     private static readonly Request HealthRequest = new(HttpMethod.Get, "/health") { IsAnonymous = true };
     private static readonly Request TopologyRequest = new(HttpMethod.Get, "/v1/topology");
 
-    private volatile bool _hasSeenClusterHeader;
-
     /// <summary>Returns null for a value that cannot be sent back in a header.</summary>
     private static string? Incarnation(string? named) =>
         string.IsNullOrEmpty(named) || named.AsSpan().ContainsAnyExceptInRange('!', '~') ? null : named;
@@ -38,9 +36,9 @@ internal sealed partial class Transport
     private string? NoteCluster(Response response)
     {
         string? named = Incarnation(response.Header(ClusterHeader));
-        if (named is not null && Pool.Identified(response.Node, named))
+        if (named is not null)
         {
-            _hasSeenClusterHeader = true;
+            Pool.Identified(response.Node, named);
         }
 
         return named;
@@ -59,19 +57,10 @@ internal sealed partial class Transport
         limit.CancelAfter(Options.ConnectTimeout + (isSuspect ? TimeSpan.Zero : VerificationTimeout));
         (string? incarnation, Failure? failure) = await AttemptAsync(
             choice.Node, HealthRequest, ReadHealthAsync, healthTimeout, limit.Token).ConfigureAwait(false);
-        if (failure is null && choice.IsTrusted)
-        {
-            return (choice.Incarnation, null);
-        }
-
-        if (failure is null && incarnation is null)
-        {
-            (incarnation, failure) =
-                await AskForIncarnationAsync(choice.Node, healthTimeout, limit.Token).ConfigureAwait(false);
-        }
-
         return failure switch
         {
+            null when choice.IsTrusted => (choice.Incarnation, null),
+            null when incarnation is null => (null, Failure.Skipped(choice.Node, "the node does not name its cluster")),
             null when Pool.Identified(choice.Node, incarnation) => (incarnation, null),
             null => (null, Failure.Foreign(choice.Node)),
             { Problem.Code: "FORMING" } => (null, failure),
@@ -79,27 +68,6 @@ internal sealed partial class Transport
                 (null, Failure.Skipped(choice.Node, $"its cluster could not be verified: {problem.Detail}")),
             _ => (null, failure with { IsSkipped = true, MayHaveBeenApplied = false }),
         };
-    }
-
-    /// <summary>Identifies a node of version 0.3.0, which names its cluster only in the topology.</summary>
-    private async Task<(string? Incarnation, Failure? Failure)> AskForIncarnationAsync(
-        Node node, TimeSpan healthTimeout, CancellationToken limit)
-    {
-        Request anonymous = TopologyRequest with { IsAnonymous = true };
-        (Topology? topology, Failure? failure) =
-            await AttemptAsync(node, anonymous, ReadTopologyAsync, healthTimeout, limit).ConfigureAwait(false);
-        // Credentials go only to a server with a trusted certificate, unless the cluster offers no other way.
-        if (failure?.Problem?.Code == "UNAUTHENTICATED"
-            && _authorization is not null
-            && (node.IsEncrypted || !_hasSeenClusterHeader))
-        {
-            (topology, failure) = await AttemptAsync(node, TopologyRequest, ReadTopologyAsync, healthTimeout, limit)
-                .ConfigureAwait(false);
-        }
-
-        return topology is { Incarnation: null }
-            ? (null, Failure.Skipped(node, "the node does not name its cluster"))
-            : (topology?.Incarnation, failure);
     }
 
     private Task DiscoverIfDueAsync(Node node, CancellationToken deadline) =>

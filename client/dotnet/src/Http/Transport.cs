@@ -122,14 +122,6 @@ internal sealed partial class Transport : IDisposable
                 Pool.Failed(node);
             }
 
-            if (request.OptionalFlag is { } flag
-                && failure.Problem is { Code: "INVALID_ARGUMENT" } rejection
-                && rejection.Detail.Contains(flag, StringComparison.Ordinal))
-            {
-                request = request with { OptionalFlag = null };
-                continue;
-            }
-
             state.WasRelayed |= _isProxied && failure.Problem is { IsFromGateway: false };
             preferred = failure.Problem is { IsRetryable: true, LeaderAddress: { } leader }
                 ? Pool.Learn(leader, node)
@@ -196,7 +188,7 @@ internal sealed partial class Transport : IDisposable
             string reason = isSilent || deadline.IsCancellationRequested ? "no response"
                 : Json.IsMalformed(error) ? $"invalid response: {error.Message}"
                 : error.GetBaseException().Message;
-            // A client error without a problem document comes from a proxy, or from a node without the HTTP API.
+            // A client error without a problem document comes from a proxy, or from another kind of server.
             bool isRejected = error is HttpRequestException { StatusCode: { } status } && (int)status < 500;
             return (default, new Failure(node, reason.TrimEnd('.'))
             {

@@ -35,8 +35,8 @@ internal sealed class Leaders
                 .ToDictionary(node => node.Text("name"), node => node.Text("clientAddress").ToLowerInvariant());
             return new Leaders(
                 topology.List("shards", shard => Shard.From(shard, addresses)),
-                topology.Optional("originalNames")?.Strings() ?? None._originalNames,
-                topology.Optional("compactContainers") is null ? [] : [.. topology.Texts("compactContainers")]);
+                topology.GetProperty("originalNames").Strings(),
+                [.. topology.Texts("compactContainers")]);
         }
         catch (Exception error) when (Json.IsMalformed(error) || error is ArgumentException)
         {

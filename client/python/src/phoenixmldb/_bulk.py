@@ -58,7 +58,7 @@ def _rejected(name: str, error: PhoenixmlError) -> RejectedDocument:
 
 
 async def _receive_outcome(response: Response) -> dict[str, Any]:
-    """Rejections do not end the load. Servers up to version 0.6.0 list them in a response that has no error code."""
+    """Rejections do not end the load, whether or not their response has an error code."""
     outcome = await response.json()
     if outcome.get("code", _DOCUMENTS_REJECTED) != _DOCUMENTS_REJECTED:
         raise from_problem(outcome)

@@ -18,7 +18,7 @@ from ._nodes import Choice, Nodes
 from ._options import Address, Settings
 from ._retry import Attempt, CallRetries, ConnectionFailure, Effect, ForeignNode, NodeSkipped, is_turned_away
 from ._session import Session
-from .errors import PhoenixmlError, Unauthenticated, from_problem
+from .errors import PhoenixmlError, from_problem
 
 T = TypeVar("T")
 
@@ -49,7 +49,6 @@ class Connection:
         self._new_transport = new_transport
         self._ssl_context = settings.ssl_context()
         self._credentials = {"Authorization": settings.authorization} if settings.authorization else {}
-        self._has_seen_cluster_header = False
         self._is_proxied = settings.has_url
         self._last_state = self._new_state()
 
@@ -98,7 +97,7 @@ class Connection:
         in_transaction = "transaction" in request.parameters or request.path.startswith(_TRANSACTIONS)
         has_choice = in_transaction or request.parameters.get("consistency") is not None
         if request.default_consistency and not has_choice:
-            # Up to version 0.6.0, a node would otherwise fall back by itself.
+            # A node of 0.6.0 would otherwise fall back by itself.
             request = request.with_parameters(consistency="strong")
         retries = CallRetries(
             request.effect,
@@ -137,11 +136,6 @@ class Connection:
                     state.nodes.answered(node)
                     if error.code not in _PREVENTS_DISCOVERY:
                         await self._discover(node, deadline)
-                    optional = request.optional_parameter
-                    if optional and error.code == "INVALID_ARGUMENT" and optional in error.message:
-                        request = request.with_parameters(**{optional: None})
-                        request = dataclasses.replace(request, optional_parameter=None)
-                        continue
                     if request.advise and (advice := request.advise(error)):
                         error.help = f"{advice}; otherwise, {error.help}" if error.help else advice
                     cause = error
@@ -200,8 +194,8 @@ class Connection:
         # A node sends neither header.
         self._is_proxied |= "server" in response.headers or "via" in response.headers
         named = _incarnation(response.headers.get(_CLUSTER_HEADER.lower()))
-        if named and nodes.identified(exchange.node, named, time.monotonic()):
-            self._has_seen_cluster_header = True
+        if named:
+            nodes.identified(exchange.node, named, time.monotonic())
         try:
             await _raise_for_status(exchange.request, response)
         except PhoenixmlError as error:
@@ -230,17 +224,14 @@ class Connection:
         deadline = min(deadline, time.monotonic() + timeout_s)
         try:
             incarnation = await self._check_health(choice.node, deadline, connect_timeout_s)
-            if choice.is_trusted:
-                return choice.incarnation
-            incarnation = incarnation or await self._ask_for_incarnation(choice.node, deadline)
         except ConnectionFailure as failure:
             raise NodeSkipped(
                 str(failure), is_silence=failure.is_silence, is_connect_timeout=failure.is_connect_timeout
             ) from failure.__cause__
-        except PhoenixmlError as error:
-            if error.code == "FORMING":
-                raise
-            raise NodeSkipped(f"its cluster could not be verified: {error.message}") from error
+        if choice.is_trusted:
+            return choice.incarnation
+        if not incarnation:
+            raise NodeSkipped("the node does not name its cluster")
         if not self._state.nodes.identified(choice.node, incarnation, time.monotonic()):
             raise ForeignNode
         return incarnation
@@ -254,19 +245,6 @@ class Connection:
             return _incarnation(response.headers.get(_CLUSTER_HEADER.lower()))
         finally:
             await response.close()
-
-    async def _ask_for_incarnation(self, node: Address, deadline: float) -> str:
-        """Identifies a node of version 0.3.0, which names its cluster only in the topology."""
-        try:
-            topology = await self._fetch(node, _TOPOLOGY, _ANONYMOUS_HEADERS, deadline)
-        except Unauthenticated:
-            # Credentials go only to a server with a trusted certificate, unless the cluster offers no other way.
-            if not self._credentials or (self._has_seen_cluster_header and node.scheme != "https"):
-                raise
-            topology = await self._fetch(node, _TOPOLOGY, self._headers(""), deadline)
-        if incarnation := _incarnation(topology.get("incarnation")):
-            return incarnation
-        raise ConnectionFailure("the node does not name its cluster")
 
     async def _discover(self, node: Address, deadline: float) -> None:
         nodes = self._state.nodes
@@ -305,14 +283,11 @@ def _incarnation(named: object) -> str:
 
 
 async def _raise_for_status(request: Request, response: Response) -> None:
-    # While it starts, a node of a release without the HTTP API answers any path with an empty gRPC response.
-    if (response.status == 404 and response.media_type != "application/problem+json") or (
-        response.media_type == "application/grpc" and "phoenixml-document" not in response.headers
-    ):
-        raise ConnectionFailure("the HTTP API is not served here; it requires version 0.3.0", may_have_arrived=False)
+    is_problem = response.media_type == "application/problem+json"
+    if response.status == 404 and not is_problem:
+        raise ConnectionFailure("the HTTP API is not served here", may_have_arrived=False)
     if response.status in (200, 201, 202) or (response.status == 204 and request.method == "PATCH"):
         return
-    is_problem = response.media_type == "application/problem+json"
     if is_problem and request.lists_rejections and response.status == 422:
         return
     body = await response.read(math.inf if is_problem and request.lists_rejections else limits.ERROR_BODY_BYTES_MAX)

@@ -47,8 +47,6 @@ class Request:
     """For a read of documents. ``auto`` may fall back to a stale read, so its result must carry the stale mark."""
     attempt_s: float = 0
     """The time that an attempt may need. No later one is begun, unless the write may already have been applied."""
-    optional_parameter: str | None = None
-    """A parameter that is left out if a node rejects it."""
     lists_rejections: bool = False
     """A problem document may have any length, and one with status 422 is received like a success."""
 

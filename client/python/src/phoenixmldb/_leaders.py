@@ -35,8 +35,8 @@ class Leaders:
                 leader = shard.get("leader") or next(iter(shard["replicas"]), "")
                 if leader in addresses:
                     shards.append(_Shard(int(shard["hashFirst"]), int(shard["hashLast"]), addresses[leader]))
-            original_names = dict(topology.get("originalNames") or {})
-            compact_containers = frozenset(topology.get("compactContainers") or ())
+            original_names = dict(topology["originalNames"])
+            compact_containers = frozenset(topology["compactContainers"])
         except (AttributeError, KeyError, OverflowError, TypeError, ValueError):
             return cls()
         return cls(tuple(sorted(shards)), original_names, compact_containers)

@@ -6,7 +6,6 @@ from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from typing import TYPE_CHECKING, Any, Self, TypeAlias, TypedDict
 
-from . import _charsets
 from . import _limits as limits
 from ._http import Request, Response, json_object
 from ._options import checked_timeout
@@ -60,7 +59,12 @@ class QueryOptions(UpdateOptions, total=False):
     """Skip unreachable shards, and list them in the summary."""
 
 
-_MEMBERS = {"shard_key": "shardKey", "max_results": "maxResults", "allow_partial": "allowPartial"}
+_MEMBERS = {
+    "shard_key": "shardKey",
+    "max_results": "maxResults",
+    "allow_partial": "allowPartial",
+    "json_nodes": "jsonNodes",
+}
 
 
 def _advise_tuple(variables: Variables, error: PhoenixmlError) -> str | None:
@@ -83,11 +87,6 @@ def query_request(
     members = {_MEMBERS.get(name, name): value for name, value in options.items() if value is not None}
     timeout_s = members.pop("timeout", None)
     consistency = members.pop("consistency", None)
-    # Servers from before these options reject them, even if they are false.
-    if members.pop("json_nodes", False):
-        members["jsonNodes"] = True
-    if members.pop("hints", False):
-        members["hints"] = True
     if "at" in members:
         members["at"] = str(members["at"])
     if variables:
@@ -112,7 +111,7 @@ def csv_request(
     delimiter: str | None,
     escape_formulas: bool | None,
 ) -> Request:
-    request = query_request("query", query, variables, options, accept=f"{_FRAMED_CSV}, text/csv")
+    request = query_request("query", query, variables, options, accept=_FRAMED_CSV)
     escapes = None if escape_formulas is None else "true" if escape_formulas else "false"
     return request.with_parameters(method="csv", fieldDelimiter=delimiter, escapeFormulas=escapes)
 
@@ -128,9 +127,6 @@ async def receive_result(response: Response) -> Result:
 
 async def receive_csv(response: Response) -> str:
     """An incomplete body is a connection failure, so a partial result is never returned."""
-    if response.media_type != _FRAMED_CSV:
-        # Version 0.3.0 sends plain CSV.
-        return _charsets.decode(await response.read(), response.headers.get("content-type"))
     lines = ResultLines(response)
     fragments = []
     while "summary" not in (line := await lines.take()):

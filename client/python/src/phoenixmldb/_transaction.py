@@ -18,7 +18,7 @@ from ._queries import UpdateOptions, Variables, query_request, receive_result
 from ._result import Result
 from ._retry import TRANSACTION_LOST, Effect, is_retryable
 from ._session import Session
-from .errors import InvalidArgument, OutcomeUnknown, PhoenixmlError, TransactionAborted
+from .errors import OutcomeUnknown, PhoenixmlError, TransactionAborted
 from .models import Document, Isolation
 
 T = TypeVar("T")
@@ -46,11 +46,6 @@ def _begin_members(options: TransactionOptions) -> dict[str, object]:
     if "timeout" in options:
         members["timeoutMs"] = round(checked_timeout("timeout", options["timeout"]) * 1000)
     return members
-
-
-def _begin_request(members: Mapping[str, object]) -> Request:
-    headers = {"Content-Type": "application/json"}
-    return Request("POST", "/v1/transactions", headers=headers, body=json.dumps(members).encode())
 
 
 def _path(transaction_id: str) -> str:
@@ -165,7 +160,6 @@ class AsyncTransaction:
     def __init__(self, connection: Connection, options: TransactionOptions) -> None:
         self._connection = connection
         self._members = _begin_members(options)
-        self._retry_members: dict[str, object] = {}
         self._preferred: Address | None = None
         self._begun: _OpenTransaction | None = None
         self.commit_timestamp: int | None = None
@@ -177,13 +171,9 @@ class AsyncTransaction:
         async def receive(response: Response) -> _OpenTransaction:
             return _OpenTransaction(self._connection, (await response.json())["id"], response.node)
 
-        if self._retry_members:
-            # Nodes up to version 0.4 reject these members. Any other invalid argument is reported again below.
-            with contextlib.suppress(InvalidArgument):
-                request = _begin_request(self._members | self._retry_members)
-                self._begun = await self._connection.call(request, receive, preferred=self._preferred)
-        if self._begun is None:
-            self._begun = await self._connection.call(_begin_request(self._members), receive)
+        headers = {"Content-Type": "application/json"}
+        request = Request("POST", "/v1/transactions", headers=headers, body=json.dumps(self._members).encode())
+        self._begun = await self._connection.call(request, receive, preferred=self._preferred)
         return self
 
     async def __aexit__(self, error_type: type[BaseException] | None, *_: object) -> None:
@@ -194,9 +184,9 @@ class AsyncTransaction:
 
     def _announce_retries(self, conflicted: Self | None) -> None:
         """Makes this an attempt of a retry loop. `conflicted` is the previous attempt, if it has lost a conflict."""
-        self._retry_members = {"willRetry": True}
+        self._members["willRetry"] = True
         if conflicted is not None:
-            self._retry_members["retryOf"] = conflicted.id
+            self._members["retryOf"] = conflicted.id
             # A retry runs on the node of its predecessor, so any other node would forward all of its requests.
             self._preferred = conflicted._open.node
 

@@ -26,9 +26,8 @@ async def try_autocommit(
     request = query_request("update", query, variables, options, defaults={"isolation": isolation})
     query_timeout_s = request.timeout_s or connection.settings.timeout_s
     request = dataclasses.replace(
-        # A node skips an update whose result it could not replay. Versions before 0.6.0 reject the parameter.
+        # A node skips an update whose result it could not replay.
         request.with_parameters(timeout=f"{round(query_timeout_s * 1000)}ms", replayable=True),
-        optional_parameter="replayable",
         effect=Effect.AUTOCOMMIT,
         # The client outwaits the server, whose timeout proves that the attempt has committed nothing.
         timeout_s=query_timeout_s + connection.settings.timeout_s,

@@ -13,7 +13,7 @@ UNTYPED = itertools.repeat(STORED)
 
 
 def letters_of(item: Item) -> Iterator[str]:
-    """The letters of the members of an item. Updates, and servers up to version 0.6.0, send none."""
+    """The letters of the members of an item. Updates, and servers of 0.6.0, send none."""
     return iter(item.types[1:]) if item.types else UNTYPED
 
 

@@ -166,7 +166,7 @@ export class StatisticsScreen {
     const incomplete = missing.length > 0 && notice(
       "warn",
       `No statistics from ${visible(abbreviate(missing).join(", "))}`,
-      h("p", "", "The queries of a node that does not respond, or that runs an older release, are not counted."),
+      h("p", "", "The queries of a node that does not respond are not counted."),
     );
     patch(this.#notices, error ? errorNotice(error) : incomplete);
     this.#report.hidden = !statistics;
