@@ -228,15 +228,27 @@ public abstract partial class DocumentOperations
                 nameof(options));
         }
 
+        bool expectsNone = options?.IfVersion is 0;
         Request request = Write(HttpMethod.Put, container, "documents", name)
             .With("binary", isBinary ? "true" : null)
-            .IfVersion(options?.IfVersion)
-            .WithHeader("If-None-Match", options is { Overwrite: false } ? "*" : null)
+            .IfVersion(expectsNone ? null : options?.IfVersion)
+            .WithHeader("If-None-Match", expectsNone || options is { Overwrite: false } ? "*" : null)
             .WithHeader("Phoenixml-Metadata", metadata);
         TimeSpan? timeout = body is StreamBody { IsLarge: true } ? Limits.TimeoutMax : null;
-        return SendJsonAsync(
-            request with { Body = body, Timeout = timeout },
-            json => DocumentInfo.From(json, container, name),
-            cancellationToken);
+        return StoreAsync(request with { Body = body, Timeout = timeout });
+
+        async Task<DocumentInfo> StoreAsync(Request put)
+        {
+            try
+            {
+                return await SendJsonAsync(put, json => DocumentInfo.From(json, container, name), cancellationToken)
+                    .ConfigureAwait(false);
+            }
+            catch (DocumentExistsException error) when (expectsNone)
+            {
+                throw new VersionConflictException(
+                    error.Problem with { Code = "VERSION_CONFLICT", Help = "read the document again, and retry" });
+            }
+        }
     }
 }

@@ -33,6 +33,10 @@ internal static class ClientTests
         ulong first = (await Client.PutDocumentAsync("conditions", "a.xml", "<one/>")).Version;
         await ThrowsAsync<DocumentExistsException>(
             () => Client.PutDocumentAsync("conditions", "a.xml", "<two/>", new PutOptions { Overwrite = false }));
+        await ThrowsAsync<VersionConflictException>(
+            () => Client.PutDocumentAsync("conditions", "a.xml", "<two/>", new PutOptions { IfVersion = 0 }));
+        await ThrowsAsync<ArgumentException>(
+            () => Client.DeleteDocumentAsync("conditions", "a.xml", new DeleteOptions { IfVersion = 0 }));
         await Client.PutDocumentAsync("conditions", "a.xml", "<two/>", new PutOptions { IfVersion = first });
         await ThrowsAsync<VersionConflictException>(
             () => Client.DeleteDocumentAsync("conditions", "a.xml", new DeleteOptions { IfVersion = first }));

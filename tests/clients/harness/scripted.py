@@ -127,6 +127,8 @@ def _success(route: str, request: Request, state: str) -> Response:
         case "get":
             headers = {"Content-Type": "application/xml", "ETag": '"7"', "Phoenixml-Document": json.dumps(DOCUMENT)}
             return Response(200, headers | ({"Phoenixml-Stale-Ms": "5"} if is_stale else {}), b"<a/>")
+        case "metadata":
+            return Response(200, JSON | {"Phoenixml-Document": json.dumps(DOCUMENT)}, b"{}")
         case "container":
             return _json(200, {"name": "c", "createdMs": 1, "preserveWhitespace": True, "indexes": []})
         case "put":
@@ -235,6 +237,9 @@ class ScriptedNodes:
                 return _success(route, request, "committed")
             case ["id", transaction_id]:
                 return _json(201, {**TRANSACTION, "id": transaction_id, "state": "open"})
+            case ["document", media_type, content]:
+                headers = {**_success(route, request, "committed").headers, "Content-Type": media_type}
+                return Response(200, headers, content.encode())
             case ["minority"]:
                 is_stale = option(request, "consistency") == "stale"
                 return self._perform("ok" if is_stale else "NO_QUORUM answering=a silent=b,c", node, route, request)

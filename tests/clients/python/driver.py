@@ -44,6 +44,11 @@ def is_stale(read: phoenixmldb.Document | phoenixmldb.Summary) -> bool:
     return read.stale_ms is not None
 
 
+def described(document: phoenixmldb.Document) -> Message:
+    version = str(document.version)
+    return {"content": document.text, "format": document.format, "version": version, "stale": is_stale(document)}
+
+
 def added(document: phoenixmldb.Document, amount: int) -> str:
     return f"<n>{int(document.xml().text) + amount}</n>"
 
@@ -66,7 +71,7 @@ class BlockingDriver:
                 return {"version": str(stored.version)}
             case {"op": "get", "container": container, "name": name}:
                 document = self.client.container(container).get(name, **read_options(request))
-                return {"content": document.text, "version": str(document.version), "stale": is_stale(document)}
+                return described(document)
             case {"op": "delete", "container": container, "name": name}:
                 self.client.container(container).delete(name)
             case {"op": "query", "query": query}:
@@ -112,7 +117,7 @@ class BlockingDriver:
                 case {"op": "add", "container": container, "name": name, "amount": amount}:
                     transaction.put(container, name, added(transaction.get(container, name), amount))
                 case {"op": "put", "container": container, "name": name, "content": content}:
-                    transaction.put(container, name, content)
+                    transaction.put(container, name, content, if_version=if_version(step))
                 case {"op": "patch", "container": container, "name": name, "content": content}:
                     transaction.patch(container, name, content)
                 case _:
@@ -134,7 +139,7 @@ class AsyncioDriver:
                 return {"version": str(stored.version)}
             case {"op": "get", "container": container, "name": name}:
                 document = await self.client.container(container).get(name, **read_options(request))
-                return {"content": document.text, "version": str(document.version), "stale": is_stale(document)}
+                return described(document)
             case {"op": "delete", "container": container, "name": name}:
                 await self.client.container(container).delete(name)
             case {"op": "query", "query": query}:
@@ -180,7 +185,7 @@ class AsyncioDriver:
                 case {"op": "add", "container": container, "name": name, "amount": amount}:
                     await transaction.put(container, name, added(await transaction.get(container, name), amount))
                 case {"op": "put", "container": container, "name": name, "content": content}:
-                    await transaction.put(container, name, content)
+                    await transaction.put(container, name, content, if_version=if_version(step))
                 case {"op": "patch", "container": container, "name": name, "content": content}:
                     await transaction.patch(container, name, content)
                 case _:

@@ -135,6 +135,8 @@ def test_conditions_and_history(container: Container) -> None:
     first = container.put("a.xml", "<first/>", if_version=0)
     with pytest.raises(phoenixmldb.AlreadyExists):
         container.put("a.xml", "<again/>", if_version=0)
+    with pytest.raises(phoenixmldb.InvalidArgument, match="version 0"):
+        container.delete("a.xml", if_version=0)
     second = container.put("a.xml", "<second/>", if_version=first.version)
     with pytest.raises(phoenixmldb.VersionConflict):
         container.delete("a.xml", if_version=first.version)

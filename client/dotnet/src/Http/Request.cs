@@ -80,7 +80,12 @@ internal sealed record Request(HttpMethod Method, string Target)
     public Request WithHeader(string name, string? value) =>
         value is null ? this : this with { Headers = [.. Headers, new(name, value)] };
 
-    public Request IfVersion(ulong? version) => WithHeader("If-Match", version is null ? null : $"\"{version}\"");
+    /// <summary>A node honors If-None-Match only in a put, so any other write with version 0 is rejected.</summary>
+    public Request IfVersion(ulong? version) => version is 0
+        ? throw new ArgumentException(
+            "only a put accepts version 0, which means that the document must not exist; "
+            + "set IfVersion to the version of a committed document, or to null")
+        : WithHeader("If-Match", version is null ? null : $"\"{version}\"");
 
     private static string Escape(string text) => Uri.EscapeDataString(Json.WellFormed(text));
 }

@@ -40,7 +40,7 @@ public sealed record PutOptions
     /// <summary>Whether an existing document is replaced. The default is true.</summary>
     public bool Overwrite { get; init; } = true;
 
-    /// <summary>Writes only if the document has this version.</summary>
+    /// <summary>Writes only if the document has this version, or with 0, only if it does not exist.</summary>
     public ulong? IfVersion { get; init; }
 
     /// <summary>Replaces the metadata of the document, with up to 12 KiB. By default it is kept.</summary>

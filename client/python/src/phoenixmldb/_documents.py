@@ -73,13 +73,17 @@ def read_request(container: str, resource: str, name: str, options: Mapping[str,
 
 
 def _condition(if_version: int | None) -> dict[str, str]:
-    if if_version is None:
-        return {}
-    return {"If-Match": f'"{version}"'} if (version := int(if_version)) else {"If-None-Match": "*"}
+    return {"If-None-Match": "*"} if if_version is not None and int(if_version) == 0 else _if_match(if_version)
 
 
 def _if_match(if_version: int | None) -> dict[str, str]:
-    return {} if if_version is None else {"If-Match": f'"{int(if_version)}"'}
+    if if_version is None:
+        return {}
+    # A node honors If-None-Match only in a put, so any other write would be unconditional.
+    if (version := int(if_version)) == 0:
+        message = "only a put accepts version 0, which means that the document must not exist"
+        raise InvalidArgument("INVALID_ARGUMENT", message, "pass the version of a committed document, or none")
+    return {"If-Match": f'"{version}"'}
 
 
 def _metadata_header(metadata: Mapping[str, str]) -> str:
