@@ -353,6 +353,8 @@ def test_the_media_type_of_a_document_is_honored(container: Container) -> None:
         container.put("notes.txt", "5 €", media_type="text/plain; charset=us-ascii")
     container.put("capture.bin", b"\0", media_type="application/grpc")
     assert container.get("capture.bin").content == b"\0"
+    container.put("person.jsonld", {"@type": "Person"})
+    assert container.get("person.jsonld").json() == {"@type": "Person"}
 
 
 def test_results_can_be_paged_and_streamed(db: Client) -> None:

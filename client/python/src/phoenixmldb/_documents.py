@@ -118,9 +118,10 @@ async def get(
         if stale_ms is not None:
             same_snapshot["consistency"] = "stale"
         metadata = await get_metadata(scope, container, name, same_snapshot)
+    is_json = response.media_type.endswith(("/json", "+json"))
     return Document(
         **vars(info),
-        format="binary" if info.media_type else "json" if response.media_type == "application/json" else "xml",
+        format="binary" if info.media_type else "json" if is_json else "xml",
         metadata=metadata,
         stale_ms=None if stale_ms is None else int(stale_ms),
         content=content,
