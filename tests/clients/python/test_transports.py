@@ -105,6 +105,14 @@ def test_a_document_stream_may_outlast_the_timeout() -> None:
             assert document.read() == b"<a/>"
 
 
+def test_a_long_name_is_routed_to_its_leader() -> None:
+    with ScriptedNodes({}) as nodes, Client(nodes.addresses) as db:
+        nodes.shards = [(0, 2**64 - 1, 1)]
+        for _ in range(4):
+            db.container("c").get("a" * 500)
+    assert [received.node for received in nodes.received[1:]] == [1] * 3
+
+
 def test_a_restarting_node_behind_a_load_balancer_uses_up_no_retries() -> None:
     script = {"query": ["FORMING", "FORMING", "ok"]}
     with ScriptedNodes(script) as nodes, Client(f"http://{nodes.addresses[0]}", max_retries=1) as db:

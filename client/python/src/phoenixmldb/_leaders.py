@@ -44,8 +44,7 @@ class Leaders:
     def of(self, container: str, name: str) -> str | None:
         """Returns the address of the leader of a document's shard, if it is known."""
         hash_of = compact_hash if container in self.compact_containers else document_hash
-        if not self.shards or (hashed := hash_of(self.original_names.get(container, container), name)) is None:
-            return None
+        hashed = hash_of(self.original_names.get(container, container), name)
         index = bisect.bisect_right(self.shards, hashed, key=lambda shard: shard.hash_first) - 1
         return self.shards[index].leader if index >= 0 and hashed <= self.shards[index].hash_last else None
 
