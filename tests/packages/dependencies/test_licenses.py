@@ -20,7 +20,9 @@ def test_every_listed_component_has_a_license_text(server):
     assert listed == covered
 
 
-@pytest.mark.parametrize("notice", ["The LevelDB Authors", "Yann Collet", "Jason Evans", "Marijn Haverbeke"])
+@pytest.mark.parametrize(
+    "notice", ["The LevelDB Authors", "Yann Collet", "Jason Evans", "Marijn Haverbeke", "Kevin Decker"]
+)
 def test_bundled_c_and_browser_libraries_are_credited(server, notice):
     assert notice in server
 

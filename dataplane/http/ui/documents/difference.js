@@ -4,6 +4,7 @@ import { h } from "../shared/dom.js";
 import { plural } from "../shared/format.js";
 import { DIFFERENCE_EDITS_MAX, DIFFERENCE_LINE_CHARACTERS_MAX, DIFFERENCE_STEPS_MAX } from "../shared/limits.js";
 import { appendPaged, notice } from "../shared/widgets.js";
+import { diffArrays } from "../vendor/jsdiff/diff/array.js";
 
 /** @typedef {{kind: "same" | "removed" | "added" | "skipped", text: string}} Row */
 
@@ -22,44 +23,17 @@ function rowsOf(kind, lines) {
 }
 
 /**
- * The shortest edit script, by Myers' algorithm; undefined if finding it would exceed the limits.
+ * The shortest edit script; undefined if finding it would exceed the limits.
  * @param {string[]} before @param {string[]} after @returns {Row[] | undefined}
  */
 function shortestEdit(before, after) {
-  /** How many lines of `before` a script can cover, by the number of its edits and of its removals. @type {number[][]} */
-  const reach = [];
-  const endsWithAddition = (/** @type {number} */ edits, /** @type {number} */ removals) =>
-    removals === 0 || (removals < edits && reach[edits - 1][removals - 1] < reach[edits - 1][removals]);
-  const afterLastEdit = (/** @type {number} */ edits, /** @type {number} */ removals) =>
-    endsWithAddition(edits, removals) ? reach[edits - 1]?.[removals] ?? 0 : reach[edits - 1][removals - 1] + 1;
-
-  /** @param {number} edits @param {number} removals */
-  function script(edits, removals) {
-    const parts = [];
-    for (; edits > 0; edits -= 1) {
-      const start = afterLastEdit(edits, removals);
-      parts.push(rowsOf("same", before.slice(start, reach[edits][removals])));
-      if (endsWithAddition(edits, removals)) parts.push(rowsOf("added", [after[start + edits - 2 * removals - 1]]));
-      else {
-        parts.push(rowsOf("removed", [before[start - 1]]));
-        removals -= 1;
-      }
-    }
-    return [rowsOf("same", before.slice(0, reach[0][0])), ...parts.reverse()].flat();
-  }
-
   let steps = 0;
-  for (let edits = 0; edits <= DIFFERENCE_EDITS_MAX; edits += 1) {
-    reach.push([]);
-    for (let removals = 0; removals <= edits; removals += 1) {
-      const shift = edits - 2 * removals;
-      let line = afterLastEdit(edits, removals);
-      for (; line < before.length && before[line] === after[line + shift]; line += 1) steps += 1;
-      reach[edits].push(line);
-      if (line >= before.length && line + shift >= after.length) return script(edits, removals);
-      if (steps > DIFFERENCE_STEPS_MAX) return undefined;
-    }
-  }
+  const changes = diffArrays(before, after, {
+    maxEditLength: DIFFERENCE_EDITS_MAX,
+    // Once the steps are used up, no lines match, so the search soon reaches the limit of edits.
+    comparator: (left, right) => left === right && (steps += 1) <= DIFFERENCE_STEPS_MAX,
+  });
+  return changes?.flatMap(({ added, removed, value }) => rowsOf(added ? "added" : removed ? "removed" : "same", value));
 }
 
 /** Replaces everything between the first and the last changed line. @param {string[]} before @param {string[]} after */
