@@ -19,7 +19,19 @@
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
+    <jackson.version>2.23.1</jackson.version>
+    <shade.version>3.6.2</shade.version>
   </properties>
+
+  <!-- Optional, so that no application inherits them: the jar contains relocated copies. -->
+  <dependencies>
+    <dependency>
+      <groupId>com.fasterxml.jackson.core</groupId>
+      <artifactId>jackson-core</artifactId>
+      <version>${jackson.version}</version>
+      <optional>true</optional>
+    </dependency>
+  </dependencies>
 
   <build>
     <resources>
@@ -40,7 +52,53 @@
           <compilerArgs>
             <arg>-Xlint:all</arg>
             <arg>-Werror</arg>
+            <arg>--add-reads=io.phoenixmldb.client=ALL-UNNAMED</arg>
           </compilerArgs>
+        </configuration>
+      </plugin>
+      <plugin>
+        <artifactId>maven-shade-plugin</artifactId>
+        <version>${shade.version}</version>
+        <executions>
+          <execution>
+            <goals>
+              <goal>shade</goal>
+            </goals>
+          </execution>
+        </executions>
+        <configuration>
+          <createDependencyReducedPom>false</createDependencyReducedPom>
+          <relocations>
+            <relocation>
+              <pattern>com.fasterxml.jackson</pattern>
+              <shadedPattern>io.phoenixmldb.client.internal.shaded.jackson</shadedPattern>
+            </relocation>
+          </relocations>
+          <filters>
+            <filter>
+              <artifact>*:*</artifact>
+              <includes>
+                <include>**/*.class</include>
+                <include>META-INF/MANIFEST.MF</include>
+                <include>META-INF/*LICENSE</include>
+                <include>META-INF/maven/**</include>
+              </includes>
+              <excludes>
+                <exclude>META-INF/versions/**</exclude>
+              </excludes>
+            </filter>
+          </filters>
+          <transformers>
+            <transformer implementation="org.apache.maven.plugins.shade.resource.IncludeResourceTransformer">
+              <resource>META-INF/NOTICE</resource>
+              <file>${project.basedir}/NOTICE</file>
+            </transformer>
+            <!-- The plugin drops every module descriptor. -->
+            <transformer implementation="org.apache.maven.plugins.shade.resource.IncludeResourceTransformer">
+              <resource>module-info.class</resource>
+              <file>${project.build.outputDirectory}/module-info.class</file>
+            </transformer>
+          </transformers>
         </configuration>
       </plugin>
     </plugins>

@@ -70,7 +70,7 @@ export LC_ALL=C.UTF-8
 ! wants deb || need_debian dpkg-shlibdeps=dpkg-dev
 ! wants image || docker info >/dev/null || fail "the image needs a running Docker engine; start one, or leave out \`image\`"
 ! wants chart || need_conda helm kubernetes-helm
-! wants java || need_debian javac=default-jdk-headless
+! wants java || need_java
 ! wants dotnet || need_conda dotnet dotnet-sdk=10 lib/dotnet
 
 if wants 'tarball|deb|image'; then

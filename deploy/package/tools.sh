@@ -3,11 +3,11 @@
 
 export PHOENIXMLDB_CACHE="${PHOENIXMLDB_CACHE:-$HOME/.cache/phoenixmldb}"
 
-# Installs the Debian packages whose commands are missing: need_debian COMMAND[=PACKAGE]...
+# Installs the Debian packages whose commands or files are missing: need_debian COMMAND[=PACKAGE]|/FILE=PACKAGE...
 need_debian() {
     local tool missing=()
     for tool in "$@"; do
-        PATH=$PATH:/usr/sbin command -v "${tool%=*}" >/dev/null || missing+=("${tool#*=}")
+        [[ $tool = /* && -e ${tool%=*} ]] || PATH=$PATH:/usr/sbin command -v "${tool%=*}" >/dev/null || missing+=("${tool#*=}")
     done
     [ ${#missing[@]} -gt 0 ] || return 0
     if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
@@ -17,6 +17,11 @@ need_debian() {
     echo "installing ${missing[*]}" >&2
     local apt=(apt-get -qq -o DPkg::Lock::Timeout=300)
     "${apt[@]}" update >&2 && DEBIAN_FRONTEND=noninteractive "${apt[@]}" install --no-install-recommends "${missing[@]}" >/dev/null
+}
+
+# Installs what client/java/build.sh needs.
+need_java() {
+    need_debian javac=default-jdk-headless /usr/share/java/{jarjar.jar=libjarjar-java,jackson-core.jar=libjackson2-core-java}
 }
 
 # Puts a command on the PATH, from conda-forge if it is missing: need_conda COMMAND PACKAGE[=VERSION] [DIRECTORY]

@@ -55,6 +55,12 @@ def test_the_jar_is_a_module_listed_and_reproducible(tmp_path):
     [jar] = build(first, "java", SOURCE_DATE_EPOCH="0")
     assert list(checksums(first)) == [f"phoenixmldb-client-{VERSION}.jar"]
     assert f"io.phoenixmldb.client@{VERSION}" in run("jar", "--describe-module", "--file", jar)
+    # The libraries are included under the client's own package, with their notices.
+    assert run("jdeps", "--print-module-deps", jar).strip() == "java.base,java.xml"
+    with zipfile.ZipFile(jar) as archive:
+        classes = {name for name in archive.namelist() if name.endswith(".class")}
+        assert {name for name in classes if not name.startswith("io/phoenixmldb/client/")} == {"module-info.class"}
+        assert b"jackson-core" in archive.read("META-INF/NOTICE")
     build(second, "java", umask=0o077, SOURCE_DATE_EPOCH="0", TZ="Asia/Tokyo")
     assert checksums(second) == checksums(first)
 

@@ -12,9 +12,12 @@ import io.phoenixmldb.client.Query;
 import io.phoenixmldb.client.internal.http.Node;
 import io.phoenixmldb.client.internal.text.Json;
 import io.phoenixmldb.client.internal.text.JsonException;
+import io.phoenixmldb.client.internal.text.JsonWriter;
 import java.io.IOException;
+import java.math.BigDecimal;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -89,5 +92,16 @@ final class InputTest {
         Stream<String> truncated = IntStream.range(0, text.length()).mapToObj(end -> text.substring(0, end));
         Stream.concat(truncated, Stream.of("{} x", "[]", "{\"a\":01}", "{\"a\":\"\\uZZZZ\"}", "[".repeat(100_000)))
                 .forEach(invalid -> assertThrows(JsonException.class, () -> Json.parse(invalid)));
+        for (String number : List.of("0.5", "9223372036854775808", "1e999999999", "1e99999999999")) {
+            assertThrows(JsonException.class, () -> Json.parse("{\"n\":[" + number + "]}").numbers("n"));
+        }
+    }
+
+    @Test
+    void jsonIsWrittenExactlyAndForHeadersInAscii() {
+        List<?> values = Arrays.asList(Long.MAX_VALUE, new BigDecimal("1.10E-7"), 0.1f, null, true, "é\177\r");
+        String start = "[9223372036854775807,0.000000110,0.1,null,true,";
+        assertEquals(start + "\"é\177\\r\"]", JsonWriter.write(values));
+        assertEquals(start + "\"\\u00E9\\u007F\\r\"]", JsonWriter.writeAscii(values));
     }
 }

@@ -1,7 +1,14 @@
 package io.phoenixmldb.client.internal.text;
 
+import com.fasterxml.jackson.core.JsonFactory;
+import com.fasterxml.jackson.core.JsonParser;
+import com.fasterxml.jackson.core.JsonToken;
+import com.fasterxml.jackson.core.StreamReadConstraints;
+import java.io.IOException;
 import java.math.BigDecimal;
 import java.time.Instant;
+import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -11,14 +18,50 @@ import java.util.stream.Collectors;
 
 /** A parsed JSON object. Its accessors throw {@link JsonException} if a member is missing or has another type. */
 public final class Json {
-    private final Map<String, Object> members;
+    /** Documents and items arrive as strings, so responses are shallow, and their strings can be long. */
+    static final JsonFactory FACTORY = JsonFactory.builder()
+            .streamReadConstraints(
+                    StreamReadConstraints.builder().maxNestingDepth(64).maxStringLength(Integer.MAX_VALUE).build())
+            .build();
 
-    Json(Map<String, Object> members) {
-        this.members = members;
-    }
+    private final Map<String, Object> members = new HashMap<>();
+
+    private Json() {}
 
     public static Json parse(String text) {
-        return cast(new JsonParser(text).document(), Json.class, "the JSON text");
+        try (JsonParser parser = FACTORY.createParser(text)) {
+            Object value = parser.nextToken() == null ? null : read(parser);
+            if (parser.nextToken() != null) {
+                throw new JsonException("the JSON text continues after its value");
+            }
+            return cast(value, Json.class, "the JSON text");
+        } catch (IOException | NumberFormatException e) {
+            throw new JsonException(e.getMessage().lines().findFirst().orElse(""));
+        }
+    }
+
+    private static Object read(JsonParser parser) throws IOException {
+        JsonToken token = parser.currentToken();
+        if (token == JsonToken.START_OBJECT) {
+            var object = new Json();
+            for (String name = parser.nextFieldName(); name != null; name = parser.nextFieldName()) {
+                parser.nextToken();
+                object.members.put(name, read(parser));
+            }
+            return object;
+        } else if (token == JsonToken.START_ARRAY) {
+            List<Object> items = new ArrayList<>();
+            while (parser.nextToken() != JsonToken.END_ARRAY) {
+                items.add(read(parser));
+            }
+            return items;
+        }
+        return switch (token) {
+            case VALUE_STRING -> parser.getText();
+            case VALUE_NUMBER_INT, VALUE_NUMBER_FLOAT -> parser.getDecimalValue();
+            case VALUE_TRUE, VALUE_FALSE -> parser.getBooleanValue();
+            default -> null;
+        };
     }
 
     public boolean has(String name) {
@@ -40,13 +83,7 @@ public final class Json {
 
     /** Also accepts a string, which is how the API writes versions and timestamps. */
     public long integer(String name) {
-        try {
-            return members.get(name) instanceof BigDecimal number
-                    ? number.longValueExact()
-                    : Long.parseLong(text(name));
-        } catch (ArithmeticException | NumberFormatException e) {
-            throw new JsonException(name + " is not a 64-bit integer");
-        }
+        return integer(members.get(name), name);
     }
 
     public double number(String name) {
@@ -87,7 +124,7 @@ public final class Json {
 
     public List<Long> numbers(String name) {
         List<?> items = cast(members.get(name), List.class, name);
-        return items.stream().map(item -> cast(item, BigDecimal.class, name).longValue()).toList();
+        return items.stream().map(item -> integer(item, name)).toList();
     }
 
     public Map<String, String> strings() {
@@ -96,6 +133,16 @@ public final class Json {
 
     public Map<String, Long> integers() {
         return members.keySet().stream().collect(Collectors.toUnmodifiableMap(name -> name, this::integer));
+    }
+
+    private static long integer(Object value, String name) {
+        try {
+            return value instanceof BigDecimal number
+                    ? number.longValueExact()
+                    : Long.parseLong(cast(value, String.class, name));
+        } catch (ArithmeticException | NumberFormatException e) {
+            throw new JsonException(name + " is not a 64-bit integer");
+        }
     }
 
     private static <T> T cast(Object value, Class<T> type, String name) {
