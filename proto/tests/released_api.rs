@@ -1,7 +1,7 @@
 //! Programs that were generated from the API of an earlier release have to keep working.
 //!
-//! `released/<commit>.txt` lists everything on which such programs rely, one item per line.
-//! `the_api_of_a_release_is_recorded` writes the list of the next release.
+//! `released/api.txt` lists everything on which such programs rely, one item per line. `./check --write-golden` adds new items
+//! to it. Removing a line breaks programs, and needs an upgrade step in the changelog.
 
 #![allow(clippy::unwrap_used)] // a file that cannot be read is a failed test
 
@@ -9,7 +9,7 @@ use prost::Message;
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorSet};
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// Everything on which programs rely: numbers and types of fields, numbers of enum values, requests and responses of
 /// methods.
@@ -54,32 +54,16 @@ fn numbers(scope: &str, values: &EnumDescriptorProto, found: &mut BTreeSet<Strin
     }
 }
 
-fn released() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
-}
-
 #[test]
-fn released_apis_keep_their_meaning() {
+fn the_public_api_keeps_every_item_of_its_list() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/api.txt");
+    let listed: BTreeSet<String> = std::fs::read_to_string(&path).unwrap().lines().map(str::to_owned).collect();
     let today = promises();
-    let mut checked = 0;
-    for file in std::fs::read_dir(released()).unwrap() {
-        let path = file.unwrap().path();
-        let broken: Vec<String> = std::fs::read_to_string(&path)
-            .unwrap()
-            .lines()
-            .filter(|line| !today.contains(*line))
-            .map(str::to_owned)
-            .collect();
-        assert!(broken.is_empty(), "missing or changed since {}:\n{}", path.display(), broken.join("\n"));
-        checked += 1;
+    let broken = Vec::from_iter(listed.difference(&today));
+    assert!(broken.is_empty(), "missing or changed: {broken:#?}");
+    if std::env::var("PHOENIXMLDB_GOLDEN").is_ok_and(|mode| mode == "write") {
+        return std::fs::write(&path, Vec::from_iter(today).join("\n") + "\n").unwrap();
     }
-    assert!(checked > 0, "{} has no list of a release", released().display());
-}
-
-/// `PHOENIXMLDB_RELEASE=<commit> cargo test --workspace --test released_api` records the present API.
-#[test]
-fn the_api_of_a_release_is_recorded() {
-    let Some(commit) = std::env::var_os("PHOENIXMLDB_RELEASE") else { return };
-    let lines: Vec<String> = promises().into_iter().collect();
-    std::fs::write(released().join(commit).with_extension("txt"), lines.join("\n") + "\n").unwrap();
+    let unlisted = Vec::from_iter(today.difference(&listed));
+    assert!(unlisted.is_empty(), "run ./check --write-golden to add these to the list: {unlisted:#?}");
 }
