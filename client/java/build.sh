@@ -16,12 +16,14 @@ cd "$here"
 
 version=$(sed -n 's|^  <version>\(.*\)</version>$|\1|p' pom.xml)
 (cd "$work/plain" && jar --extract --file /usr/share/java/jackson-core.jar com)
+(cd "$work/plain" && jar --extract --file /usr/share/java/httpcore5.jar org)
 find src/main/java -name '*.java' -exec javac --release 17 -encoding UTF-8 -g -Xlint:all -Xdoclint:all,-missing -Werror \
     -cp "$work/plain" -d "$work/plain" {} +
 
 # Under their own names, the libraries would collide with those of the application. pom.xml has the same rules.
 cat >"$work/rules" <<END
 rule com.fasterxml.jackson.** io.phoenixmldb.client.internal.shaded.jackson.@1
+rule org.apache.hc.** io.phoenixmldb.client.internal.shaded.hc.@1
 END
 jar --create --no-manifest --file "$work/plain.jar" -C "$work/plain" .
 java -jar /usr/share/java/jarjar.jar process "$work/rules" "$work/plain.jar" "$work/shaded.jar"

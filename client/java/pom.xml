@@ -19,6 +19,7 @@
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
+    <httpcore.version>5.5</httpcore.version>
     <jackson.version>2.23.1</jackson.version>
     <shade.version>3.6.2</shade.version>
   </properties>
@@ -29,6 +30,12 @@
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-core</artifactId>
       <version>${jackson.version}</version>
+      <optional>true</optional>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.httpcomponents.core5</groupId>
+      <artifactId>httpcore5</artifactId>
+      <version>${httpcore.version}</version>
       <optional>true</optional>
     </dependency>
   </dependencies>
@@ -72,6 +79,10 @@
             <relocation>
               <pattern>com.fasterxml.jackson</pattern>
               <shadedPattern>io.phoenixmldb.client.internal.shaded.jackson</shadedPattern>
+            </relocation>
+            <relocation>
+              <pattern>org.apache.hc</pattern>
+              <shadedPattern>io.phoenixmldb.client.internal.shaded.hc</shadedPattern>
             </relocation>
           </relocations>
           <filters>

@@ -21,7 +21,8 @@ need_debian() {
 
 # Installs what client/java/build.sh needs.
 need_java() {
-    need_debian javac=default-jdk-headless /usr/share/java/{jarjar.jar=libjarjar-java,jackson-core.jar=libjackson2-core-java}
+    need_debian javac=default-jdk-headless \
+        /usr/share/java/{httpcore5.jar=libhttpcore5-java,jackson-core.jar=libjackson2-core-java,jarjar.jar=libjarjar-java}
 }
 
 # Puts a command on the PATH, from conda-forge if it is missing: need_conda COMMAND PACKAGE[=VERSION] [DIRECTORY]

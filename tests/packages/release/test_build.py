@@ -60,7 +60,7 @@ def test_the_jar_is_a_module_listed_and_reproducible(tmp_path):
     with zipfile.ZipFile(jar) as archive:
         classes = {name for name in archive.namelist() if name.endswith(".class")}
         assert {name for name in classes if not name.startswith("io/phoenixmldb/client/")} == {"module-info.class"}
-        assert b"jackson-core" in archive.read("META-INF/NOTICE")
+        assert all(name in archive.read("META-INF/NOTICE") for name in (b"httpcore5", b"jackson-core"))
     build(second, "java", umask=0o077, SOURCE_DATE_EPOCH="0", TZ="Asia/Tokyo")
     assert checksums(second) == checksums(first)
 

@@ -17,6 +17,7 @@ import io.phoenixmldb.client.Transaction;
 import io.phoenixmldb.client.WatchOptions;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
+import java.io.InputStream;
 import java.io.OutputStream;
 import java.io.RandomAccessFile;
 import java.io.StringWriter;
@@ -47,6 +48,7 @@ final class ConnectionTest {
     void aTruncatedOrMalformedResponseIsNeverADocument() throws IOException {
         for (String response : List.of(
                 "220 not HTTP\r\n",
+                "HTTP/1.1 000 Zero\r\n\r\n",
                 RawNode.DOCUMENT + "\r\n<a/>",
                 RawNode.DOCUMENT + "Content-Length: -4\r\n\r\n<a/>",
                 RawNode.DOCUMENT + "Content-Length: 4\r\nContent-Length: 2\r\n\r\n<a/>",
@@ -184,6 +186,47 @@ final class ConnectionTest {
             assertCode("OUTCOME_UNKNOWN", () -> db.put("c", "a", content));
             assertThrows(IllegalStateException.class, () -> db.put("c", "a", content));
             assertEquals(1, node.requests.size());
+        }
+    }
+
+    @Test
+    void aStreamIsKeptForTheNextAttemptIfTheNodeClosesBeforeItContinues() throws IOException {
+        try (var node = new RawNode(Socket::close, RawNode.ok(RawNode.INFO)); var db = node.client().build()) {
+            var stream = new ByteArrayInputStream(new byte[4]);
+            assertEquals(7, db.put("c", "a", Content.of(stream)).version());
+            assertEquals(4, stream.available());
+        }
+    }
+
+    @Test
+    void aStreamThatFailsIsNotCompleted() throws Exception {
+        var received = new CompletableFuture<byte[]>();
+        RawNode.Answer answer = socket -> {
+            RawNode.raw("HTTP/1.1 100 Continue\r\n\r\n").send(socket);
+            received.complete(socket.getInputStream().readAllBytes());
+        };
+        InputStream broken = InputStream.nullInputStream();
+        broken.close();
+        try (var node = new RawNode(answer); var db = node.client().build()) {
+            assertThrows(UncheckedIOException.class, () -> db.put("c", "a", Content.of(broken)));
+            assertEquals(0, received.get().length);
+        }
+    }
+
+    @Test
+    void aRejectionIsReadAfterItHasCutOffTheUpload() throws IOException {
+        RawNode.Answer answer = RawNode.cut("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 413 Too Large\r\n\r\n");
+        try (var node = new RawNode(answer); var db = node.client().build()) {
+            assertCode("TOO_LARGE", () -> db.put("c", "a", Content.of(new byte[8 << 20])));
+        }
+    }
+
+    @Test
+    void aTruncatedDownloadNeverEndsNormally() throws IOException {
+        try (var node = new RawNode(RawNode.cut(CHUNKED + "4\r\n<a")); var db = node.client().build();
+                InputStream download = db.open("c", "a")) {
+            assertThrows(IOException.class, download::readAllBytes);
+            assertThrows(IOException.class, download::read);
         }
     }
 

@@ -13,7 +13,6 @@ public interface Body {
     /** The number of bytes, or -1 if it is unknown. */
     long length();
 
-    /** Writes the bytes, in chunked encoding if their number is unknown. */
     void writeTo(OutputStream out) throws IOException;
 
     default boolean canRepeat() {

@@ -1,125 +1,62 @@
 package io.phoenixmldb.client.internal.http;
 
-import static java.nio.charset.StandardCharsets.ISO_8859_1;
-
-import java.io.BufferedInputStream;
-import java.io.BufferedOutputStream;
-import java.io.EOFException;
 import java.io.IOException;
-import java.io.InputStream;
-import java.io.OutputStream;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
-import java.net.ProtocolException;
 import java.net.Socket;
-import java.net.SocketTimeoutException;
 import java.nio.ByteBuffer;
 import java.nio.channels.SocketChannel;
 import java.time.Duration;
 import javax.net.ssl.SSLContext;
+import org.apache.hc.core5.http.config.Http1Config;
+import org.apache.hc.core5.http.impl.io.DefaultBHttpClientConnection;
+import org.apache.hc.core5.io.CloseMode;
 
-/** One TCP or TLS connection. It is built on a channel, so an interrupt or {@link #close} ends any blocked call. */
-final class Connection {
+/**
+ * An HTTP/1.1 connection on a channel, so that an interrupt or {@link #close(CloseMode)} ends any blocked call.
+ * HttpClient's own connections use plain sockets, which ignore interrupts.
+ */
+final class Connection extends DefaultBHttpClientConnection {
     static final int BUFFER_BYTES = 16 << 10;
 
-    /** Far above the longest header that a node sends, which holds a document's metadata. */
-    private static final int LINE_BYTES_MAX = 64 << 10;
+    /** Limits what an unverified address can make the client store. A node's longest header holds metadata. */
+    private static final Http1Config CONFIG = Http1Config.custom()
+            .setMaxLineLength(64 << 10).setMaxHeaderCount(128)
+            .setBufferSize(BUFFER_BYTES).setChunkSizeHint(BUFFER_BYTES)
+            .build();
 
-    /** Below the idle timeouts of nodes and common load balancers. */
-    private static final Duration IDLE_MAX = Duration.ofSeconds(45);
+    private final SocketChannel channel = SocketChannel.open();
 
-    /** Reconnecting occasionally picks up DNS changes. */
-    private static final Duration AGE_MAX = Duration.ofMinutes(5);
-
-    final Node node;
-    InputStream in;
-    OutputStream out;
-
-    private final SocketChannel channel;
-    private final long openedAt = System.nanoTime();
-    private long idleSince;
-
-    Connection(Node node) throws IOException {
-        this.node = node;
-        channel = SocketChannel.open();
+    Connection() throws IOException {
+        super(CONFIG);
     }
 
-    void connect(InetAddress address, SSLContext tls, Duration timeout) throws IOException {
+    void connect(Node node, InetAddress address, SSLContext tls, Duration timeout) throws IOException {
         Socket socket = channel.socket();
         socket.setTcpNoDelay(true);
+        socket.setSoTimeout((int) timeout.toMillis());
         socket.connect(new InetSocketAddress(address, node.port()), (int) timeout.toMillis());
-        if (node.encrypted()) {
-            readTimeout(timeout);
-            socket = Tls.handshake(tls, socket, node);
-        }
-        in = new BufferedInputStream(socket.getInputStream(), BUFFER_BYTES);
-        out = new BufferedOutputStream(socket.getOutputStream(), BUFFER_BYTES);
+        bind(node.encrypted() ? Tls.handshake(tls, socket, node) : socket);
     }
 
-    /** Limits each read. Zero removes the limit. */
-    void readTimeout(Duration timeout) throws IOException {
-        channel.socket().setSoTimeout((int) timeout.toMillis());
-    }
-
-    /** Returns whether input, or its end, arrives in time. */
-    boolean awaitInput(Duration timeout) throws IOException {
-        readTimeout(timeout);
-        try {
-            in.mark(1);
-            in.read();
-            in.reset();
-            return true;
-        } catch (SocketTimeoutException e) {
-            return false;
-        } finally {
-            readTimeout(Duration.ZERO);
-        }
-    }
-
-    String readLine() throws IOException {
-        var line = new StringBuilder();
-        for (int c = in.read(); c != '\n'; c = in.read()) {
-            if (c < 0) {
-                throw closedEarly();
-            } else if (line.length() == LINE_BYTES_MAX) {
-                throw new ProtocolException("the response has an overlong header line");
-            }
-            line.append((char) c);
-        }
-        return line.toString().stripTrailing();
-    }
-
-    static void writeLine(OutputStream out, String line) throws IOException {
-        out.write((line + "\r\n").getBytes(ISO_8859_1));
-    }
-
-    static EOFException closedEarly() {
-        return new EOFException("the connection was closed before the response was complete");
-    }
-
-    void markIdle() {
-        idleSince = System.nanoTime();
-    }
-
-    boolean isExpired() {
-        long now = System.nanoTime();
-        return now - idleSince > IDLE_MAX.toNanos() || now - openedAt > AGE_MAX.toNanos();
-    }
-
-    /** Detects an idle connection that the peer has closed. A write sent on it would have an unknown outcome. */
+    /**
+     * Detects an idle connection that the peer has closed. A write sent on it would have an unknown outcome.
+     * {@link #isStale} would block every request for a millisecond.
+     */
     boolean isUsable() {
         try {
             channel.configureBlocking(false);
             int count = channel.read(ByteBuffer.allocate(1));
             channel.configureBlocking(true);
-            return count == 0 && in.available() == 0;
+            return count == 0;
         } catch (IOException e) {
             return false;
         }
     }
 
     /** Skips the closing handshake of TLS, which could block on a frozen peer. */
-    void close() {
+    @Override
+    public void close(CloseMode mode) {
         try {
             channel.close();
         } catch (IOException e) {

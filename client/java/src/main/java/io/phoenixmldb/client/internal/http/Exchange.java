@@ -3,21 +3,34 @@ package io.phoenixmldb.client.internal.http;
 import java.io.IOException;
 import java.io.OutputStream;
 import java.net.InetAddress;
+import java.net.ProtocolException;
 import java.time.Duration;
 import java.util.Map;
-import java.util.Optional;
 import javax.net.ssl.SSLException;
+import org.apache.hc.core5.http.ClassicHttpRequest;
+import org.apache.hc.core5.http.ClassicHttpResponse;
+import org.apache.hc.core5.http.HttpException;
+import org.apache.hc.core5.http.impl.DefaultConnectionReuseStrategy;
+import org.apache.hc.core5.http.io.entity.EntityTemplate;
+import org.apache.hc.core5.http.message.BasicClassicHttpRequest;
+import org.apache.hc.core5.http.message.MessageSupport;
+import org.apache.hc.core5.http.protocol.HttpCoreContext;
+import org.apache.hc.core5.pool.PoolEntry;
+import org.apache.hc.core5.util.Timeout;
 
 /** One HTTP/1.1 request, which is sent at most once. Any thread may abort it. */
 public final class Exchange {
     /** Some proxies never send {@code 100 Continue}. */
-    private static final Duration CONTINUE_WAIT = Duration.ofSeconds(1);
+    private static final Timeout CONTINUE_WAIT = Timeout.ofSeconds(1);
+
+    final Node node;
 
     private final ConnectionPool pool;
-    private final Node node;
-    private Connection current;
+    private PoolEntry<Node, Connection> entry;
+    private Connection connection;
     private boolean aborted;
     private boolean sent;
+    private boolean reusable;
 
     public Exchange(ConnectionPool pool, Node node) {
         this.pool = pool;
@@ -26,27 +39,32 @@ public final class Exchange {
 
     /** Returns once the headers of the response have arrived. After a failure, the caller must call {@link #abort}. */
     public Response send(String method, String target, Map<String, String> headers, Body body) throws IOException {
-        Connection connection = connect();
-        connection.readTimeout(Duration.ZERO);
-        writeHead(connection.out, method, target, headers, body);
+        var request = new BasicClassicHttpRequest(method, null, null, node.prefix() + target);
+        request.setHeader("Host", node.address());
+        request.setHeader("Accept-Encoding", "identity");
+        headers.forEach(request::setHeader);
+        if (body.length() < 0) {
+            request.setHeader("Transfer-Encoding", "chunked");
+        } else if (!method.equals("GET")) {
+            request.setHeader("Content-Length", body.length());
+        }
         if (body.isLarge()) {
-            connection.out.flush();
-            if (connection.awaitInput(CONTINUE_WAIT)) {
-                ResponseHead early = ResponseHead.read(connection);
-                if (!early.isInterim()) {
-                    return new Response(this, connection, early, false);
-                }
-            }
+            request.setHeader("Expect", "100-continue");
         }
-        sent = true;
+        if (!method.equals("GET")) {
+            request.setEntity(new EntityTemplate(body.length(), null, null, out -> upload(body, out)));
+        }
+        connect();
         try {
-            body.writeTo(connection.out);
-            connection.out.flush();
-        } catch (IOException e) {
-            // A peer that rejects an upload may explain why before it closes the connection.
-            return new Response(this, connection, ResponseHead.readFinal(connection), false);
+            ClassicHttpResponse response = execute(request, body.isLarge());
+            if (MessageSupport.canResponseHaveBody(method, response)) {
+                connection.receiveResponseEntity(response);
+            }
+            reusable &= DefaultConnectionReuseStrategy.INSTANCE.keepAlive(request, response, new HttpCoreContext());
+            return new Response(this, response);
+        } catch (HttpException e) {
+            throw new ProtocolException("the response is not valid HTTP/1.1: " + e.getMessage());
         }
-        return new Response(this, connection, ResponseHead.readFinal(connection), true);
     }
 
     /** Whether the node may have received enough of the request to execute it. */
@@ -60,42 +78,81 @@ public final class Exchange {
         finish(false);
     }
 
-    synchronized void finish(boolean reusable) {
-        if (current != null && reusable) {
-            pool.release(current);
-        } else if (current != null) {
-            pool.discard(current);
-        }
-        current = null;
-    }
-
-    synchronized void readTimeout(Duration timeout) throws IOException {
-        if (current != null) {
-            current.readTimeout(timeout);
+    synchronized void finish(boolean complete) {
+        if (entry != null) {
+            pool.release(entry, complete && reusable);
+            entry = null;
         }
     }
 
-    private synchronized Connection adopt(Connection connection) throws IOException {
-        current = connection;
-        if (aborted) {
-            throw new IOException("the attempt was abandoned");
+    /** Limits each read. Zero removes the limit. */
+    synchronized void readTimeout(Duration timeout) {
+        if (entry != null) {
+            connection.setSocketTimeout(Timeout.ofMilliseconds(timeout.toMillis()));
         }
-        return connection;
     }
 
-    private Connection connect() throws IOException {
-        Optional<Connection> idle = pool.takeIdle(node);
-        if (idle.isPresent()) {
-            return adopt(idle.get());
+    /** Unlike the library's executor, this sends nothing after an early end, and reads on after a failed upload. */
+    private ClassicHttpResponse execute(ClassicHttpRequest request, boolean awaitsContinue)
+            throws IOException, HttpException {
+        readTimeout(Duration.ZERO);
+        connection.sendRequestHeader(request);
+        if (awaitsContinue) {
+            connection.flush();
+            if (connection.isDataAvailable(CONTINUE_WAIT) || connection.isStale()) {
+                ClassicHttpResponse early = receiveHead();
+                if (early.getCode() >= 200) {
+                    return early;
+                }
+            }
+        }
+        sent = true;
+        try {
+            connection.sendRequestEntity(request);
+            connection.flush();
+            reusable = true;
+        } catch (IOException e) {
+            // A peer that rejects an upload may explain why before it closes the connection.
+        }
+        ClassicHttpResponse response;
+        do {
+            response = receiveHead();
+        } while (response.getCode() < 200);
+        return response;
+    }
+
+    private ClassicHttpResponse receiveHead() throws IOException, HttpException {
+        try {
+            return connection.receiveResponseHeader();
+        } catch (IllegalArgumentException e) {
+            // The library reports a status code out of range this way.
+            throw new HttpException(e.getMessage(), e);
+        }
+    }
+
+    private void upload(Body body, OutputStream out) throws IOException {
+        try {
+            body.writeTo(out);
+        } catch (IOException e) {
+            throw e;
+        } catch (Throwable e) {
+            // The source has failed. The library would still send the last chunk, and a part would be stored.
+            abort();
+            throw e;
+        }
+    }
+
+    private void connect() throws IOException {
+        if (adopt(false) && connection.isUsable()) {
+            return;
         }
         IOException failure = null;
         for (InetAddress address : InetAddress.getAllByName(node.host())) {
-            Connection connection = adopt(pool.create(node));
+            adopt(true);
             try {
-                connection.connect(address, pool.tls, pool.connectTimeout);
-                return connection;
+                connection.connect(node, address, pool.tls, pool.connectTimeout);
+                return;
             } catch (IOException e) {
-                finish(false);
                 // A failed handshake says more than an address on which nothing listens.
                 failure = failure instanceof SSLException ? failure : e;
             }
@@ -103,22 +160,13 @@ public final class Exchange {
         throw failure;
     }
 
-    private void writeHead(OutputStream out, String method, String target, Map<String, String> headers, Body body)
-            throws IOException {
-        Connection.writeLine(out, method + " " + node.prefix() + target + " HTTP/1.1");
-        Connection.writeLine(out, "Host: " + node.address());
-        Connection.writeLine(out, "Accept-Encoding: identity");
-        for (Map.Entry<String, String> header : headers.entrySet()) {
-            Connection.writeLine(out, header.getKey() + ": " + header.getValue());
+    /** Takes a new connection, or an idle one. Returns whether there was one. */
+    private synchronized boolean adopt(boolean fresh) throws IOException {
+        if (aborted) {
+            throw new IOException("the attempt was abandoned");
         }
-        if (body.length() < 0) {
-            Connection.writeLine(out, "Transfer-Encoding: chunked");
-        } else if (!method.equals("GET")) {
-            Connection.writeLine(out, "Content-Length: " + body.length());
-        }
-        if (body.isLarge()) {
-            Connection.writeLine(out, "Expect: 100-continue");
-        }
-        Connection.writeLine(out, "");
+        entry = entry == null ? pool.lease(node) : entry;
+        connection = fresh ? pool.renew(entry) : entry.getConnection();
+        return connection != null;
     }
 }

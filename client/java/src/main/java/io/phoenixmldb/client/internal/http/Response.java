@@ -7,8 +7,10 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.net.ProtocolException;
 import java.time.Duration;
-import java.util.Locale;
 import java.util.Optional;
+import org.apache.hc.core5.http.ClassicHttpResponse;
+import org.apache.hc.core5.http.Header;
+import org.apache.hc.core5.http.HttpEntity;
 
 /** A response whose body has not been read yet. */
 public final class Response {
@@ -16,28 +18,31 @@ public final class Response {
     private static final int JSON_BYTES_MAX = 256 << 20;
 
     private final Exchange exchange;
-    private final Node node;
-    private final ResponseHead head;
+    private final ClassicHttpResponse head;
     private final InputStream body;
     private boolean detached;
 
-    Response(Exchange exchange, Connection connection, ResponseHead head, boolean reusable) throws IOException {
+    Response(Exchange exchange, ClassicHttpResponse head) throws IOException {
         this.exchange = exchange;
         this.head = head;
-        node = connection.node;
-        body = new ResponseStream(exchange, connection, head, reusable);
+        HttpEntity entity = head.getEntity();
+        if (entity != null && entity.getContentLength() < 0 && !entity.isChunked() && status() < 300) {
+            // If only the end of the connection ended the body, a truncated document would pass for a complete one.
+            throw new ProtocolException("the response has no length; configure the proxy to use HTTP/1.1");
+        }
+        body = new ResponseStream(exchange, entity == null ? InputStream.nullInputStream() : entity.getContent());
     }
 
     public Node node() {
-        return node;
+        return exchange.node;
     }
 
     public int status() {
-        return head.status();
+        return head.getCode();
     }
 
     public Optional<String> header(String name) {
-        return Optional.ofNullable(head.headers().get(name.toLowerCase(Locale.ROOT)));
+        return Optional.ofNullable(head.getFirstHeader(name)).map(Header::getValue);
     }
 
     public InputStream body() {
@@ -57,7 +62,7 @@ public final class Response {
     }
 
     /** Keeps the body open after its call has returned, with a limit on each read. The caller must close it. */
-    public InputStream detach(Duration idleTimeout) throws IOException {
+    public InputStream detach(Duration idleTimeout) {
         exchange.readTimeout(idleTimeout);
         detached = true;
         return body;

@@ -31,9 +31,7 @@ public final class StreamBody implements Body {
         int count;
         do {
             count = fill(source, buffer);
-            Connection.writeLine(out, Integer.toHexString(count));
             out.write(buffer, 0, count);
-            Connection.writeLine(out, "");
         } while (count > 0);
     }
 
