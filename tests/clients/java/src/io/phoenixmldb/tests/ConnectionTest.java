@@ -1,6 +1,7 @@
 package io.phoenixmldb.tests;
 
 import static io.phoenixmldb.tests.Failures.assertCode;
+import static io.phoenixmldb.tests.Failures.assertInvalid;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -87,8 +88,8 @@ final class ConnectionTest {
             for (String request : node.requests) {
                 assertTrue(request.contains("If-None-Match: *\r\n") && !request.contains("If-Match"), request);
             }
-            assertCode("VERSION_CONFLICT", () -> db.delete("c", "a", 0));
-            assertCode("VERSION_CONFLICT", () -> db.patch("c", "a", "{}", 0));
+            assertInvalid("version 0", () -> db.delete("c", "a", 0));
+            assertInvalid("version 0", () -> db.patch("c", "a", "{}", 0));
             assertEquals(2, node.requests.size());
         }
     }

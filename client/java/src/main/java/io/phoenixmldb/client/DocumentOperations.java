@@ -1,7 +1,6 @@
 package io.phoenixmldb.client;
 
 import io.phoenixmldb.client.internal.cluster.Effect;
-import io.phoenixmldb.client.internal.cluster.Problem;
 import io.phoenixmldb.client.internal.cluster.ProblemException;
 import io.phoenixmldb.client.internal.cluster.Request;
 import io.phoenixmldb.client.internal.cluster.ResponseReader;
@@ -299,10 +298,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
     }
 
     private static Request requiring(long version, Request request) {
-        if (version == 0) {
-            String help = "pass the version of a committed document, or no version";
-            throw PhoenixmlException.of(Problem.of("VERSION_CONFLICT", "no stored document has version 0", help), null);
-        }
+        Arguments.require(version != 0, "no stored document has version 0; pass a committed version, or none");
         return request.header("If-Match", PutOptions.entityTag(version));
     }
 
