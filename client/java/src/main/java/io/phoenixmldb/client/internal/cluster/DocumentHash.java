@@ -7,7 +7,10 @@ import java.nio.ByteOrder;
 import java.util.HexFormat;
 import java.util.OptionalLong;
 
-/** The hash that assigns a document to its shard: XXH3-64 with seed 0, for inputs of up to 240 bytes. */
+/**
+ * The hash that assigns a document to its shard: XXH3-64 with seed 0, for inputs of up to 240 bytes. It is written by
+ * hand because Debian, which supplies the libraries of the build, lacks hash4j.
+ */
 final class DocumentHash {
     /** Longer inputs need another algorithm, which would save a hop only for unusually long names. */
     private static final int INPUT_BYTES_MAX = 240;
