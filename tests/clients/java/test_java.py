@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 import pytest
 
 import sources
-from harness import Cluster
+from harness import Cluster, Driver
 from java import manual
 from sources import Holds
 
@@ -45,6 +45,12 @@ def test_every_kind_of_source_stores_everything_that_it_holds(
     kinds |= dict.fromkeys(["dom-child", "variable-child"], Holds.CHILD)
     kinds |= dict.fromkeys(["stax-child", "stax-events-child", "woodstox-child"], Holds.CHILD_WITH_USED_PREFIXES)
     sources.assert_stored(single_node, container_name, xml_files, kinds | {"variable": Holds.ROOT})
+
+
+def test_an_item_may_exceed_the_default_limit_of_jackson(driver: Driver, single_node: Cluster) -> None:
+    driver.call("connect", connection=single_node.connection_string)
+    query = "let $x := string-join((1 to 21000) ! 'x') return string-join((1 to 1000) ! $x)"
+    assert [len(item) for item in driver.call("query", query=query)["items"]] == [21_000_000]
 
 
 def test_junit_classes(secured_cluster: Cluster, tmp_path: Path) -> None:

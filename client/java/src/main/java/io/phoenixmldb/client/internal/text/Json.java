@@ -18,11 +18,15 @@ import java.util.stream.Collectors;
 
 /** A parsed JSON object. Its accessors throw {@link JsonException} if a member is missing or has another type. */
 public final class Json {
-    /** Documents and items arrive as strings, so responses are shallow, and their strings can be long. */
-    static final JsonFactory FACTORY = JsonFactory.builder()
-            .streamReadConstraints(
-                    StreamReadConstraints.builder().maxNestingDepth(64).maxStringLength(Integer.MAX_VALUE).build())
-            .build();
+    static final JsonFactory FACTORY;
+
+    static {
+        // Documents and items arrive as strings, so responses are shallow, and their strings can be long.
+        // Debian's build ignores the limits of a factory. These defaults are those of the relocated copy only.
+        StreamReadConstraints.overrideDefaultStreamReadConstraints(
+                StreamReadConstraints.builder().maxNestingDepth(64).maxStringLength(Integer.MAX_VALUE).build());
+        FACTORY = new JsonFactory();
+    }
 
     private final Map<String, Object> members = new HashMap<>();
 
