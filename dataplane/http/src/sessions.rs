@@ -12,7 +12,7 @@ use phoenixmldb_proto::v1::{
     UpdateContainerRequest, WriteId,
 };
 use phoenixmldb_types::units::period_text;
-use phoenixmldb_types::{Code, Feature, MediaType};
+use phoenixmldb_types::{Code, MediaType};
 use phoenixmldb_xquery::web::{Request, SessionChange};
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
@@ -89,11 +89,6 @@ impl Slot {
         Seal::new(&self.catalog.access().transaction_key.0, &self.document(), &self.id)
     }
 
-    /// Nodes of an earlier release read only plain text.
-    fn is_sealed(&self) -> bool {
-        self.catalog.supports(Feature::SealedSessions)
-    }
-
     async fn read(&self) -> Result<Option<Saved>, Problem> {
         let request = GetDocumentRequest {
             container: SESSIONS_CONTAINER.to_owned(),
@@ -105,11 +100,7 @@ impl Slot {
             found => found?.into_inner(),
         };
         let info = found.document.unwrap_or_default();
-        let plain = || {
-            let text = std::str::from_utf8(&found.content).ok().filter(|_| !self.is_sealed())?;
-            Some(Unsealed { text: text.to_owned(), written_ms: info.modified_ms })
-        };
-        let saved = self.seal().open(&found.content).or_else(plain).map(|Unsealed { text, written_ms }| Saved {
+        let saved = self.seal().open(&found.content).map(|Unsealed { text, written_ms }| Saved {
             text,
             version: info.version,
             idle_ms: self.now_ms.saturating_sub(written_ms),
@@ -119,11 +110,10 @@ impl Slot {
 
     /// A binary document costs no parsing and no columns.
     async fn write(&self, text: &str, if_version: Option<u64>) -> Result<(), Problem> {
-        let content = if self.is_sealed() { self.seal().close(text, self.now_ms, rand::random()) } else { text.into() };
         let request = PutDocumentRequest {
             container: SESSIONS_CONTAINER.to_owned(),
             name: self.document(),
-            content: content.into(),
+            content: self.seal().close(text, self.now_ms, rand::random()).into(),
             media_type: MediaType::UNKNOWN.to_owned(),
             if_version,
             ..Default::default()
@@ -227,7 +217,7 @@ impl Session {
             }
             (None, Some(text)) => {
                 slot.create(&text).await?;
-                if let Some(write_id) = write_id.filter(|_| slot.is_sealed()) {
+                if let Some(write_id) = write_id {
                     slot.of_write(write_id).create(&slot.id).await?;
                 }
                 return Ok(Some(slot.id));

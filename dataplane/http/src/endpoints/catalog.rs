@@ -91,10 +91,6 @@ impl Catalog {
         self.map.borrow().as_ref().map(|map| map.access.clone()).unwrap_or_default()
     }
 
-    pub(crate) fn supports(&self, feature: phoenixmldb_types::Feature) -> bool {
-        self.map.borrow().as_ref().is_some_and(|map| map.supports(feature))
-    }
-
     /// A table for a request that verifies what it runs. While shards are unavailable it can be older, so that only the
     /// endpoints that depend on those shards fail.
     pub(crate) async fn recent(self: &Arc<Self>) -> Result<Snapshot, Problem> {

@@ -156,10 +156,7 @@ impl ForwardingRpc {
     fn transfer(&self, request: &Request<BeginTransactionRequest>) -> Option<(Remote, RetryTransfer)> {
         let BeginTransactionRequest { at_leader, retry_of, .. } = request.get_ref();
         let invocation = request.extensions().get::<Arc<Invocation>>();
-        let has_to_stay = |invocation: &Arc<Invocation>| {
-            !endpoint_wire::may_forward(invocation) || self.coordinator().require(Feature::ForwardedEndpoints).is_err()
-        };
-        if !at_leader || retry_of.is_empty() || invocation.is_some_and(has_to_stay) {
+        if !at_leader || retry_of.is_empty() || invocation.is_some_and(|it| !endpoint_wire::may_forward(it)) {
             return None;
         }
         let handle = TransactionId::parse(retry_of).ok()?.handle;
