@@ -6,10 +6,6 @@
 //!
 //! Documents may be restored into a new cluster, whose containers can have the same numbers. Nothing is there at the
 //! timestamp of an old token, so the next page would be empty, and the list would seem to be over.
-//!
-//! Releases without this take the whole text behind the slash for the last name of the page. They go on at the right
-//! place, because the separator comes before every character that a name can have. Their own tokens have no
-//! incarnation.
 
 use super::wire::invalid;
 use tonic::Status;
@@ -23,14 +19,14 @@ pub(super) fn bind(token: String, incarnation: &str) -> String {
 
 /// The coordinator's part of a token. Error: the token is from another cluster.
 pub(super) fn unbind<'a>(token: &'a str, incarnation: &str) -> Result<&'a str, Status> {
-    match token.rsplit_once(SEPARATOR) {
-        Some((_, other)) if other != incarnation => Err(invalid(
-            "page_token",
-            "the token is from another cluster or predates a restore; omit it to start from the first page",
-        )),
-        Some((own, _)) => Ok(own),
-        None => Ok(token),
+    let (own, issuer) = token.rsplit_once(SEPARATOR).unwrap_or((token, ""));
+    if token.is_empty() || issuer == incarnation {
+        return Ok(own);
     }
+    Err(invalid(
+        "page_token",
+        "this is not a valid page token of this cluster, or it predates a restore; omit it to start from the first page",
+    ))
 }
 
 #[cfg(test)]
@@ -42,15 +38,8 @@ mod tests {
         let token = bind("17.3/a/o 1.xml".to_owned(), "first");
         assert_eq!(unbind(&token, "first").unwrap(), "17.3/a/o 1.xml");
         assert!(unbind(&token, "second").unwrap_err().message().contains("predates a restore"));
-        assert_eq!(unbind("17.3/o 1.xml", "first").unwrap(), "17.3/o 1.xml", "of an earlier release");
+        assert!(unbind("17.3/o 1.xml", "first").is_err());
+        assert_eq!(unbind("", "first").unwrap(), "", "the first page");
         assert_eq!(bind(String::new(), "first"), "", "the last page");
-    }
-
-    #[test]
-    fn an_earlier_release_goes_on_at_the_same_place() {
-        let after = bind("o1".to_owned(), "first");
-        for next in ["o1 a", "o1-", "o1.xml", "o1/a", "o10", "o1_"] {
-            assert!(after.as_str() > "o1" && after.as_str() < next, "{next}");
-        }
     }
 }
