@@ -148,10 +148,6 @@ impl Download {
     /// The media type of an XML or JSON document.
     fn content_type(&self, context: &Context) -> String {
         let is_json = self.head.format() == DocumentFormat::Json;
-        // The Python client of release 0.3.0 takes every type but application/json for XML.
-        if is_json && context.headers.get(header::USER_AGENT).is_some_and(|agent| agent == "phoenixmldb-python") {
-            return JSON.to_owned();
-        }
         let stored = self.head.metadata.as_ref().and_then(|metadata| metadata.values.get(content_type::KEY));
         content_type::served(&context.name(), is_json, stored.map(String::as_str))
     }

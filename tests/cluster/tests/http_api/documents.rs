@@ -108,8 +108,8 @@ async fn a_media_type_survives_updates_and_moves(api: &Api) {
     assert!(logo.headers["content-security-policy"].contains("sandbox"));
 
     expect(201, put("map", "application/geo+json", "{}").send().await);
-    assert_eq!(get("map").send().await.headers["content-type"], "application/geo+json");
-    assert_eq!(get("map").header("User-Agent", "phoenixmldb-python").send().await.headers["content-type"], JSON);
+    let map = get("map").header("User-Agent", "phoenixmldb-python").send().await;
+    assert_eq!(map.headers["content-type"], "application/geo+json");
 }
 
 async fn a_posted_document_is_created_once_and_patched(api: &Api) {
