@@ -64,18 +64,13 @@ impl EntityTags {
     fn parse(text: &str) -> Self {
         // Proxies weaken the tags of responses that they compress, and shells remove quotes.
         let version = |tag: &str| tag.trim().trim_start_matches("W/").trim_matches('"').split('-').next()?.parse().ok();
-        if text.trim() == "*" { Self::Any } else { Self::Versions(text.split(',').filter_map(version).collect()) }
+        // No document has the tag "0", and as the condition of a write it would require the document to be missing.
+        let versions = text.split(',').filter_map(version).filter(|version| *version != 0);
+        if text.trim() == "*" { Self::Any } else { Self::Versions(versions.collect()) }
     }
 
     pub(crate) fn of(context: &Context, name: &str) -> Option<Self> {
-        let mut tags = Self::parse(&joined(context, name)?);
-        // No document has the tag "0". Released client libraries, which all send a write id, use it for "must not exist".
-        if let Self::Versions(versions) = &mut tags
-            && !context.headers.contains_key("Phoenixml-Write-Id")
-        {
-            versions.retain(|version| *version != 0);
-        }
-        Some(tags)
+        joined(context, name).as_deref().map(Self::parse)
     }
 
     /// What a request requires of the current version. `If-Match` takes the place of `If-Unmodified-Since`.
@@ -105,8 +100,14 @@ impl EntityTags {
             Some(version) => format!("the document has version {version}, which If-Match does not list"),
             None => "If-Match requires the document to exist".to_owned(),
         };
-        let problem = Problem::new(Code::VersionConflict, message).help("read the document again, and retry");
-        Err(problem.with("actual_version", current.unwrap_or(0)))
+        let help = match self {
+            Self::Versions(versions) if versions.is_empty() => {
+                "send the ETag of the document, or If-None-Match: * to create it; if a client library has sent \
+                 If-Match: \"0\", upgrade it"
+            }
+            _ => "read the document again, and retry",
+        };
+        Err(Problem::new(Code::VersionConflict, message).help(help).with("actual_version", current.unwrap_or(0)))
     }
 }
 
@@ -137,7 +138,7 @@ pub(crate) async fn required_version(context: &Context, container: &str, name: &
     if is_date && only_creates(context)? {
         return Ok(None);
     }
-    if only_creates(context)? && tags != EntityTags::Versions(vec![0]) {
+    if only_creates(context)? {
         let problem = Problem::new(Code::VersionConflict, "If-Match and If-None-Match: * cannot both hold");
         return Err(problem.help("send only one of them"));
     }
@@ -274,7 +275,7 @@ mod tests {
 
     #[test]
     fn every_representation_of_a_version_matches_it() {
-        let tags = EntityTags::parse(r#""1", W/"2-gzip" ,"3-xml-gzip", 4, "other", "99999999999999999999""#);
+        let tags = EntityTags::parse(r#""1", W/"2-gzip" ,"3-xml-gzip", 4, "0", "other", "99999999999999999999""#);
         assert_eq!(tags, EntityTags::Versions(vec![1, 2, 3, 4]));
         assert!(EntityTags::parse("*").require(None).is_err() && EntityTags::parse("").require(Some(1)).is_err());
     }

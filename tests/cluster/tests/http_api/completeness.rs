@@ -53,10 +53,14 @@ async fn a_partial_or_damaged_upload_changes_nothing(api: &Api) {
 async fn conditions_follow_the_standard(api: &Api) {
     let put =
         || api.request("PUT /v1/containers/uploads/documents/a.xml").body("", format!("<a>{}</a>", "x".repeat(2_000)));
-    problem(412, "VERSION_CONFLICT", put().header("If-Match", "\"0\"").send().await);
-    // What the C# client sends for the version 0.
-    let write_id = format!("{}.1.1.0", "7".repeat(32));
-    expect(201, put().header("If-Match", "\"0\"").header("Phoenixml-Write-Id", &write_id).send().await);
+    let write = |sequence: u8| put().header("Phoenixml-Write-Id", &format!("{}.{sequence}.1.0", "7".repeat(32)));
+    for request in [put(), write(1)] {
+        problem(412, "If-None-Match: * to create it", request.header("If-Match", "\"0\"").send().await);
+    }
+    let create = |sequence| write(sequence).header("If-None-Match", "*").send();
+    let created = expect(201, create(2).await);
+    assert_eq!(expect(201, create(2).await).headers["etag"], created.headers["etag"]);
+    problem(412, "DOCUMENT_EXISTS", create(3).await);
 
     let get = || api.request("GET /v1/containers/uploads/documents/a.xml").header("Accept-Encoding", "gzip");
     let (full, ..) = get().send_raw().await;
