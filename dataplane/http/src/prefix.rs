@@ -1,6 +1,6 @@
 //! The path prefix below which a proxy serves this node, and the references in responses that have to include it.
 //!
-//! References stay absolute paths, because released clients use them without resolving them. The port removes the
+//! References stay absolute paths, because the client libraries use them without resolving them. The port removes the
 //! header unless a trusted proxy has sent it.
 
 use crate::limits::PREFIX_BYTES_MAX;

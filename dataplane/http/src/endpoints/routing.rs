@@ -165,7 +165,7 @@ pub(crate) fn route<'a>(table: &'a Table, target: &Target) -> Route<'a> {
     let Some(best) = best.filter(|_| is_literal || file.is_none()) else {
         return file.map_or(Route::NotFound, Route::File);
     };
-    // A main module owns its paths, as it did before there were functions. So does an endpoint that is broken.
+    // A main module owns its paths, and so does an endpoint that is broken.
     let owns =
         |it: &Candidate<'_>| it.path == best && (it.endpoint.is_main_module() || it.endpoint.definition.is_err());
     if candidates.iter().any(owns) {

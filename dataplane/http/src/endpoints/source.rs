@@ -16,7 +16,6 @@ use std::sync::Arc;
 
 const ENDPOINT_ENDING: &str = ".xq";
 
-/// Releases without applications ignore documents with this ending.
 const APPLICATION_ENDING: &str = ".app";
 
 const APPROVALS: &str = "approvals";
