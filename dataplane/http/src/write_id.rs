@@ -20,9 +20,8 @@ pub(crate) fn digest<T: AsRef<[u8]>>(parts: impl IntoIterator<Item = T>) -> Byte
 
 fn parse(text: &str) -> Option<WriteId> {
     let [session, sequence, acknowledged_below, age_ms] = text.split('.').collect::<Vec<_>>()[..] else { return None };
-    let session = u128::from_str_radix(session, 16).ok().filter(|_| session.len() == 32)?;
     Some(WriteId {
-        session: Bytes::copy_from_slice(&session.to_be_bytes()),
+        session: hex::decode(session).ok().filter(|session| session.len() == 16)?.into(),
         sequence: sequence.parse().ok().filter(|sequence| *sequence > 0)?,
         acknowledged_below: acknowledged_below.parse().ok()?,
         age_ms: age_ms.parse().ok()?,

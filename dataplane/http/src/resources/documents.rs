@@ -30,7 +30,6 @@ use phoenixmldb_types::limits::{
     DOCUMENT_BYTES_MAX, REQUEST_DEADLINE_MS_DEFAULT, REQUEST_DEADLINE_MS_MAX, STREAMED_DOCUMENT_BYTES_MAX,
 };
 use phoenixmldb_types::{Code, content_type};
-use rand::RngExt;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
@@ -362,15 +361,15 @@ pub(crate) async fn post(context: Context, body: RequestBody) -> Result<Response
     let write_id = write_id::of(&context).await?;
     // A retry must choose the same name, so that it is the same write.
     let id = match &write_id {
-        Some(id) => write_id::derived(id, b"name").session.iter().fold(0, |id, byte| (id << 8) | u128::from(*byte)),
-        None => rand::rng().random::<u128>(),
+        Some(id) => hex::encode(write_id::derived(id, b"name").session),
+        None => hex::encode(rand::random::<[u8; 16]>()),
     };
     let extension = match text.media_type {
         Some(_) => "",
         None if kind.is_json() => ".json",
         None => ".xml",
     };
-    let name = format!("{id:032x}{extension}");
+    let name = format!("{id}{extension}");
     let location = format!("{}/{name}", context.uri.path());
     let container = context.container();
     let put = PutDocumentRequest { container, name, write_id, overwrite: Some(false), ..PutDocumentRequest::default() };
