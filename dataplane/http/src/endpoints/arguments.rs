@@ -107,10 +107,6 @@ fn of_bytes(parameter: &Parameter, bytes: &[u8], kind: &ContentType, is_function
     let binary = || typed("xs:base64Binary", STANDARD.encode(bytes));
     let is_text = kind.essence.starts_with("text/") || [FORM, ""].contains(&kind.essence.as_str());
     Ok(match wire_type(parameter) {
-        // Earlier releases took the Base64 text, which is what such a media type announces.
-        binary_type @ ("xs:base64Binary" | "xs:hexBinary") if !is_function && is_text => {
-            typed(binary_type, decode_text(bytes, kind)?)
-        }
         "xs:base64Binary" => binary(),
         "xs:hexBinary" => typed("xs:hexBinary", hex::encode(bytes)),
         node @ ("document-node()" | "element()") => typed(node, decode_text(bytes, kind)?),

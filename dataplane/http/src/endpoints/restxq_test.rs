@@ -403,6 +403,12 @@ async fn an_upload_binds_by_the_declared_type() {
 }
 
 #[tokio::test]
+async fn a_binary_body_has_its_bytes_whatever_the_media_type() {
+    let table = table_of(&[], &[("e", "declare variable $body as xs:base64Binary external; 1")]);
+    assert_eq!(bound(&table, "POST /e\nContent-Type: text/plain", b"QQ==").await, "base64Binary(UVE9PQ==)");
+}
+
+#[tokio::test]
 async fn a_main_module_ignores_only_what_browsers_add() {
     let table = table_of(&[], &[("e", "declare variable $year as xs:int? external; 1")]);
     assert_eq!(bound(&table, "GET /e?year=&utm_source=a&fbclid=b&_=1", b"").await, "");
