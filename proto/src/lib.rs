@@ -55,11 +55,6 @@ pub const CONTAINER_ID: &str = "phoenixmldb-container-id";
 /// The header in which a proxy names the path below which it serves a node.
 pub const FORWARDED_PREFIX: &str = "x-forwarded-prefix";
 
-/// An extension of an in-process `GetDocumentStream` request. A document of up to this many bytes is returned in one
-/// message, as the content of its head.
-#[derive(Clone, Copy, Debug)]
-pub struct InlineUpTo(pub usize);
-
 /// An extension of an HTTP request to a host that serves the endpoints without the prefix `/app`.
 #[derive(Clone, Copy, Debug)]
 pub struct EndpointAtRoot;

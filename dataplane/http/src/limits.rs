@@ -56,10 +56,6 @@ pub const INFLATE_STEP_BYTES: usize = 1 << 10;
 /// Beginning of a document that is inspected for its format and XML declaration, in bytes: longer than any declaration.
 pub const DOCUMENT_HEAD_BYTES: usize = 4 << 10;
 
-/// Largest stored document that is fetched in one message instead of a stream, in bytes: its text then nearly always
-/// fits into the part of a response that is held back.
-pub const INLINE_DOCUMENT_BYTES_MAX: usize = 32 << 10;
-
 /// Beginning of a response that is held back, in bytes, so that most failures get a proper status.
 pub const HELD_BACK_BYTES: usize = 256 << 10;
 

@@ -6,8 +6,8 @@ use axum::http::{HeaderValue, header};
 use futures::{Stream, StreamExt};
 use phoenixmldb_access::{Call, EndpointCall};
 use phoenixmldb_proto::local::{
-    AdminServices, Admission, AdmittedMessages, Caller, Committed, DataServices, Gate, Messages, Pending, Script,
-    answered,
+    AdminServices, Admission, AdmittedMessages, Answer, Caller, Committed, DataServices, Gate, Messages, Pending,
+    Script, answered,
 };
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::{admin, v1};
@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::transport::server::TcpConnectInfo;
-use tonic::{Extensions, IntoRequest, Request, Response, Status};
+use tonic::{Extensions, Request, Response, Status};
 
 /// What the HTTP API is built on.
 pub struct Backend {
@@ -229,12 +229,9 @@ macro_rules! calls {
     };
     (@service $kind:ident, $wrapper:ident, $field:tt, $service:literal, $($name:ident $method:literal ($request:ty) -> $response:ty;)+) => {
         impl Services {$(
-            pub(crate) fn $name(
-                &self,
-                request: impl IntoRequest<$request>,
-            ) -> Pending<'_, Result<Response<$wrapper<$response>>, Status>> {
+            pub(crate) fn $name(&self, request: $request) -> Answer<'_, $wrapper<$response>> {
                 let call = |request| calls!(@backend self, $field).$name(request);
-                Box::pin(self.$kind(concat!("/", $service, "/", $method), request.into_request(), call))
+                Box::pin(self.$kind(concat!("/", $service, "/", $method), Request::new(request), call))
             }
         )+}
     };
@@ -308,7 +305,7 @@ calls! { unary, Single:
 
 calls! { streaming, AdmittedMessages:
     data.documents "phoenixmldb.v1.DocumentService" {
-        get_document_stream "GetDocumentStream" (v1::GetDocumentRequest) -> v1::GetDocumentPiece;
+        get_pieces "GetDocumentStream" (v1::GetDocumentRequest) -> v1::GetDocumentPiece;
     }
     data.queries "phoenixmldb.v1.QueryService" {
         execute "Execute" (v1::ExecuteRequest) -> v1::ExecuteResponse;

@@ -278,6 +278,10 @@ pub const BLOCKS_ANSWER_BYTES: usize = 4 << 20;
 /// megabytes.
 pub const UPLOADS_MAX: usize = 8;
 
+/// Largest stored document that the HTTP API gets in one message instead of a stream, in bytes: its text then nearly always
+/// fits into the part of a response that is held back.
+pub const INLINE_DOCUMENT_BYTES_MAX: usize = 32 << 10;
+
 /// Longest wait for the next piece of such a stream, in milliseconds: a client that stands still must not keep its place.
 pub const UPLOAD_SILENCE_MS_MAX: u64 = 60_000;
 

@@ -20,7 +20,7 @@ use crate::v1::query_service_server::QueryService;
 use crate::v1::rule_service_server::RuleService;
 use crate::v1::transaction_service_server::TransactionService;
 use crate::v1::{
-    BulkUpdateProgress, ExecuteResponse, GetDocumentPiece, PutDocumentPiece, PutDocumentResponse,
+    BulkUpdateProgress, ExecuteResponse, GetDocumentPiece, GetDocumentRequest, PutDocumentPiece, PutDocumentResponse,
     TransactionExecuteResponse,
 };
 use phoenixmldb_types::Code;
@@ -51,6 +51,9 @@ pub trait Containers: ContainerService {
 pub trait Documents: DocumentService<GetDocumentStreamStream = Messages<GetDocumentPiece>> {
     /// `PutDocumentStream`, from any source.
     fn put_pieces(&self, request: Request<Messages<PutDocumentPiece>>) -> Answer<'_, PutDocumentResponse>;
+
+    /// `GetDocumentStream`. Without a range, a small document is returned in one message, as the content of its head.
+    fn get_pieces(&self, request: Request<GetDocumentRequest>) -> Answer<'_, Messages<GetDocumentPiece>>;
 }
 
 /// `QueryService`.

@@ -6,7 +6,7 @@ use crate::conditions::{EntityTags, check_read, exists_as_precondition, only_cre
 use crate::context::Context;
 use crate::document_text::DocumentText;
 use crate::json::{self, without_nulls};
-use crate::limits::{HELD_BACK_BYTES, INLINE_DOCUMENT_BYTES_MAX, METADATA_HEADER_BYTES_MAX, SMALL_BODY_BYTES_MAX};
+use crate::limits::{HELD_BACK_BYTES, METADATA_HEADER_BYTES_MAX, SMALL_BODY_BYTES_MAX};
 use crate::media::{CSV, ContentType, JSON, NDJSON, XML, unsupported};
 use crate::parameters::{encode, wrong_value};
 use crate::{binary, views, write_id};
@@ -18,7 +18,6 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
-use phoenixmldb_proto::InlineUpTo;
 use phoenixmldb_proto::local::AdmittedMessages;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
@@ -114,17 +113,13 @@ impl Download {
             format: format.into(),
             range,
         };
-        let mut request = tonic::Request::new(request);
-        if range.is_none() {
-            request.extensions_mut().insert(InlineUpTo(INLINE_DOCUMENT_BYTES_MAX));
-        }
         let services = context.services.with_timeout(context.services.timeout().unwrap_or(STREAM_TIMEOUT));
         // The service enforces an explicit timeout. Without one, only the transfer gets the long deadline.
         let limit = match context.services.timeout() {
             Some(_) => Duration::MAX,
             None => Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT),
         };
-        let opened = tokio::time::timeout(limit, services.get_document_stream(request)).await;
+        let opened = tokio::time::timeout(limit, services.get_pieces(request)).await;
         let late = |_| Problem::new(Code::DeadlineExceeded, format!("the read did not finish within {limit:?}"));
         let mut pieces = opened.map_err(late)??.into_inner();
         let first = pieces.message().await?.ok_or_else(incomplete)?;

@@ -72,7 +72,7 @@ async fn change(context: &Context, request: TransactionSetMetadataRequest) -> Re
             let request =
                 GetDocumentRequest { container: context.container(), name: context.name(), ..Default::default() };
             let request = GetDocumentRequest { at_timestamp: Some(version), ..request };
-            let mut pieces = services.get_document_stream(request).await?.into_inner();
+            let mut pieces = services.get_pieces(request).await?.into_inner();
             pieces.message().await?.and_then(|piece| piece.head?.metadata)
         }
     };

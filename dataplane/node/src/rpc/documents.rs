@@ -8,7 +8,7 @@ use super::wire::{
     metadata_from_wire, metadata_to_wire, note_document, read_info, session_stamp, text_as, text_format,
 };
 use crate::error::{public_error, status};
-use crate::limits::{UPLOAD_MEMORY_BYTES, UPLOADS_MAX, WHOLE_PUTS_MIN};
+use crate::limits::{INLINE_DOCUMENT_BYTES_MAX, UPLOAD_MEMORY_BYTES, UPLOADS_MAX, WHOLE_PUTS_MIN};
 use crate::memory::write_bytes_max;
 use crate::metrics::counters::{Method, NodeCounters, increment};
 use futures::StreamExt;
@@ -18,6 +18,7 @@ use phoenixmldb_coordinator::documents::{DocumentInfo, GetManyRequest};
 use phoenixmldb_coordinator::{
     Coordinator, CoordinatorError, GetRequest, ListRequest, NewDocument, PutRequest, PutResult,
 };
+use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::local::{Answer, Documents, Messages};
 use phoenixmldb_proto::v1::document_service_server::DocumentService;
@@ -27,7 +28,6 @@ use phoenixmldb_proto::v1::{
     ListDocumentsRequest, ListDocumentsResponse, PutDocumentPiece, PutDocumentRequest, PutDocumentResponse,
     PutDocumentsRequest, PutDocumentsResponse,
 };
-use phoenixmldb_proto::{InlineUpTo, PublicError};
 use phoenixmldb_protocol::transport::Served;
 use phoenixmldb_shard::Dates;
 use phoenixmldb_store::EncodedDocument;
@@ -215,13 +215,16 @@ impl DocumentRpc {
         Ok(Response::new(GetDocumentsResponse { read: self.read_info(&served), ..batch_response(names, entries) }))
     }
 
-    async fn get_stream(&self, request: Request<GetDocumentRequest>) -> Result<Response<GetPieces>, Status> {
+    async fn get_stream(
+        &self,
+        request: Request<GetDocumentRequest>,
+        may_inline: bool,
+    ) -> Result<Response<GetPieces>, Status> {
         let (deadline, coordinator) = (Instant::now() + limit(&request), for_caller(&self.coordinator, &request)?);
         let range = request.get_ref().range.unwrap_or_default();
-        let inline = request.extensions().get::<InlineUpTo>().copied();
         let (head, document) = self.find(request).await?;
         let (info, content) = &document;
-        if inline.is_some_and(|InlineUpTo(bytes)| content.is_whole() && content.encoded_bytes() <= bytes) {
+        if may_inline && content.is_whole() && content.encoded_bytes() <= INLINE_DOCUMENT_BYTES_MAX {
             let content = text_as(content, info.stored.name.as_str(), head.format())?.into();
             let head = Some(GetDocumentResponse { content, ..head });
             let only = GetDocumentPiece { head, is_last: true, ..GetDocumentPiece::default() };
@@ -348,6 +351,11 @@ impl Documents for DocumentRpc {
     fn put_pieces(&self, request: Request<Messages<PutDocumentPiece>>) -> Answer<'_, PutDocumentResponse> {
         Box::pin(self.counters.observe(Method::Put, self.put_stream(request)))
     }
+
+    fn get_pieces(&self, request: Request<GetDocumentRequest>) -> Answer<'_, GetPieces> {
+        let may_inline = request.get_ref().range.is_none();
+        Box::pin(self.counters.observe(Method::Get, self.get_stream(request, may_inline)))
+    }
 }
 
 #[phoenixmldb_types::boxed]
@@ -404,7 +412,7 @@ impl DocumentService for DocumentRpc {
     }
 
     async fn get_document_stream(&self, request: Request<GetDocumentRequest>) -> Result<Response<GetPieces>, Status> {
-        self.counters.observe(Method::Get, self.get_stream(request)).await
+        self.counters.observe(Method::Get, self.get_stream(request, false)).await
     }
 
     async fn document_exists(
