@@ -1,10 +1,11 @@
-//! Applies a merge patch to a stored document, as a statement of a transaction.
+//! Applies a merge patch to a stored document, as a step of a transaction.
 
 use crate::conditions::EntityTags;
 use crate::media::unsupported;
 use crate::services::Services;
 use crate::write_id;
 use bytes::Bytes;
+use phoenixmldb_proto::local::Step;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
     DocumentFormat, SchemaViolation, TransactionGetRequest, TransactionGetResponse, TransactionPutRequest, WriteId,
@@ -29,11 +30,13 @@ pub(crate) struct DocumentPatch {
 }
 
 impl DocumentPatch {
-    pub(crate) fn fingerprint(&self) -> Bytes {
-        write_id::digest([&self.container, &self.name, self.patch.as_str(), &format!("{:?}", self.condition)])
+    pub(crate) fn into_step(self) -> Step {
+        let (container, name) = (self.container.clone(), self.name.clone());
+        let fingerprint = write_id::digest([&container, &name, self.patch.as_str(), &format!("{:?}", self.condition)]);
+        Step::Rewrite { container, name, fingerprint, rewrite: Box::new(move |found| self.apply(&found)) }
     }
 
-    pub(crate) fn apply(&self, found: &TransactionGetResponse) -> Result<Bytes, Problem> {
+    fn apply(&self, found: &TransactionGetResponse) -> Result<Bytes, Problem> {
         if found.format() != DocumentFormat::Json {
             let problem = unsupported("a merge patch applies only to a JSON document".to_owned());
             return Err(problem.help("replace the document with PUT, or change XML with POST /v1/update"));

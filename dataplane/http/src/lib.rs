@@ -17,7 +17,7 @@
 //! | `metrics_history` | the last hour of a few metrics, for the console's charts |
 //! | `context`, `parameters`, `media`, `headers`, `conditions`, `write_id` | the head of a request |
 //! | `body`, `memory`, `digests`, `document_text`, `json`, `variables` | the body of a request |
-//! | `document_patch` | a merge patch as a statement of a transaction |
+//! | `document_patch` | a merge patch as a step of a transaction |
 //! | `prefix` | the path prefix of a proxy |
 //! | `binary` | which uploads are binary documents; ranges |
 //! | `services`, `auto_commit` | calls of the services; transactions that last for one request |

@@ -133,7 +133,7 @@ impl Services {
     }
 
     pub(crate) fn run(&self, script: Script) -> Pending<'static, Result<Committed, Problem>> {
-        self.backend.data.transactions.clone().run(script)
+        self.backend.data.transactions.clone().run(Arc::new(self.clone()), script)
     }
 
     pub(crate) async fn revision(&self, containers: &[&str], limit: Duration) -> Option<u64> {

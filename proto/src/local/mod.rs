@@ -63,7 +63,7 @@ pub type Queries =
 /// `TransactionService`, and whole transactions.
 pub trait Transactions: TransactionService<TransactionExecuteStream = Messages<TransactionExecuteResponse>> {
     /// Runs a script in a transaction of its own, and again after conflicts. Dropping the future rolls it back.
-    fn run(self: Arc<Self>, script: Script) -> Pending<'static, Result<Committed, Problem>>;
+    fn run(self: Arc<Self>, caller: Arc<dyn Caller>, script: Script) -> Pending<'static, Result<Committed, Problem>>;
 }
 
 /// The services of the data role.

@@ -7,6 +7,7 @@ use crate::v1::{
     TransactionDeleteRequest, TransactionExecuteRequest, TransactionGetResponse, TransactionPutRequest,
     TransactionSetMetadataRequest, WriteId,
 };
+use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_DEFAULT;
 use prost::bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +24,12 @@ pub trait Caller: Send + Sync {
 }
 
 /// Checked in each attempt, after its snapshot has been taken.
-pub type Precondition = Box<dyn Fn() -> Pending<'static, Result<(), Problem>> + Send + Sync>;
+#[allow(missing_docs)]
+pub struct Precondition {
+    /// What it requires, for the digest of the request.
+    pub text: String,
+    pub check: Box<dyn Fn() -> Pending<'static, Result<(), Problem>> + Send + Sync>,
+}
 
 /// Computes the new content of a document from the present one.
 pub type Rewrite = Box<dyn Fn(TransactionGetResponse) -> Result<Bytes, Problem> + Send + Sync>;
@@ -39,6 +45,8 @@ pub enum Step {
     Rewrite {
         container: String,
         name: String,
+        /// Tells this change from any other, for the digest of the request.
+        fingerprint: Bytes,
         rewrite: Rewrite,
     },
 }
@@ -46,7 +54,6 @@ pub enum Step {
 /// The steps of a transaction, and how it is run.
 #[allow(missing_docs)]
 pub struct Script {
-    pub caller: Arc<dyn Caller>,
     pub steps: Vec<Step>,
     pub isolation: Isolation,
     /// For all attempts together.
@@ -59,6 +66,21 @@ pub struct Script {
     /// If the result is too long to be stored for retries, commit an empty transaction instead. That uses up the write ID, so no
     /// other attempt can apply the steps either.
     pub needs_replay: bool,
+}
+
+impl Script {
+    /// A script of one step, with the default timeout and no write ID.
+    #[must_use]
+    pub fn single(step: Step, isolation: Isolation) -> Self {
+        Self { is_batch: false, ..Self::batch(vec![step], isolation) }
+    }
+
+    /// As [`Self::single`], for any number of steps.
+    #[must_use]
+    pub fn batch(steps: Vec<Step>, isolation: Isolation) -> Self {
+        let (timeout, request_digest) = (Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT), Bytes::new());
+        Self { steps, isolation, timeout, write_id: None, request_digest, is_batch: true, needs_replay: false }
+    }
 }
 
 /// What the last step returned.

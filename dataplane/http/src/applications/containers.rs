@@ -4,12 +4,12 @@ use super::Author;
 use super::approver::{Approver, is_code};
 use super::folder::{Container, File, Folder, media_type_of};
 use super::schemas::Schemas;
-use crate::auto_commit::Statement;
 use crate::binary::may_be_markup;
 use crate::endpoints::application::Application;
 use crate::limits::INITIAL_DATA_BYTES_MAX;
 use crate::memory::too_large;
 use phoenixmldb_access::{Permission, Permissions};
+use phoenixmldb_proto::local::Step;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
     ContainerOptions, CreateContainerRequest, CreateIndexRequest, DeploymentChange, DropIndexRequest,
@@ -214,7 +214,7 @@ impl ContainerPlan {
     }
 
     /// The puts of the initial documents, each with the path of its file.
-    pub(super) fn puts(&self, approver: &Approver) -> Result<Vec<(&str, Statement)>, Problem> {
+    pub(super) fn puts(&self, approver: &Approver) -> Result<Vec<(&str, Step)>, Problem> {
         let contents = self.documents.iter().filter_map(|document| Some((document, document.file.content.clone()?)));
         if contents.clone().map(|(_, content)| content.len()).sum::<usize>() > INITIAL_DATA_BYTES_MAX {
             return Err(too_large("the folder data/", INITIAL_DATA_BYTES_MAX).help("load these documents with import"));
@@ -226,10 +226,7 @@ impl ContainerPlan {
             // Metadata in the put would replace the user's own, and the approvals of other roles.
             let approve = approvals.map(|set| {
                 let (container, name, set) = (container.clone(), name.clone(), Some(set));
-                Statement::SetMetadata(
-                    TransactionSetMetadataRequest { container, name, set, ..Default::default() },
-                    None,
-                )
+                Step::SetMetadata(TransactionSetMetadataRequest { container, name, set, ..Default::default() }, None)
             });
             let request = TransactionPutRequest {
                 container,
@@ -239,13 +236,13 @@ impl ContainerPlan {
                 if_version: (!may_replace).then_some(0),
                 ..Default::default()
             };
-            [Statement::Put(request)].into_iter().chain(approve).map(|statement| (file.path.as_str(), statement))
+            [Step::Put(request)].into_iter().chain(approve).map(|step| (file.path.as_str(), step))
         });
         Ok(puts.collect())
     }
 
-    pub(super) fn deletes(&self) -> impl Iterator<Item = Statement> {
-        self.deleted.iter().cloned().map(Statement::Delete)
+    pub(super) fn deletes(&self) -> impl Iterator<Item = Step> {
+        self.deleted.iter().cloned().map(Step::Delete)
     }
 
     /// What the new code and the initial documents need.

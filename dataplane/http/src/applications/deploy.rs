@@ -10,7 +10,7 @@ use super::containers::{ContainerPlan, change};
 use super::folder::{DATA_FOLDER, Folder, fault_in_file};
 use super::obstacles::obstacles;
 use super::schemas::Schemas;
-use crate::auto_commit::{AutoCommit, Statement};
+use crate::auto_commit;
 use crate::endpoints::application::{Application, STATIC_CONTAINER, static_document};
 use crate::endpoints::catalog::{TABLE_AGE_MAX, compiling};
 use crate::endpoints::definition::{Origin, Parameter};
@@ -24,6 +24,7 @@ use crate::services::Services;
 use crate::sessions::{self, SESSIONS_CONTAINER};
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_access::{Caller, Permission, Permissions};
+use phoenixmldb_proto::local::{Script, Step};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
     ApplicationFile, DeleteDocumentRequest, DeployResponse, DeploymentChange, Isolation, ListDocumentsRequest,
@@ -226,8 +227,8 @@ impl CodePlan {
     }
 
     /// Each write expects the version that was checked.
-    fn statements(&self) -> Result<Vec<Statement>, Problem> {
-        let statements = self.change.edits.iter().map(|(id, source)| {
+    fn steps(&self) -> Result<Vec<Step>, Problem> {
+        let steps = self.change.edits.iter().map(|(id, source)| {
             let (container, name) = (id.container().to_owned(), id.document());
             let if_version = Some(self.change.before.sources.get(id).map_or(0, |stored| stored.version));
             Ok(match source {
@@ -239,14 +240,12 @@ impl CodePlan {
                     };
                     let content = content.into();
                     let request = TransactionPutRequest { container, name, content, ..Default::default() };
-                    Statement::Put(TransactionPutRequest { if_version, metadata, ..request })
+                    Step::Put(TransactionPutRequest { if_version, metadata, ..request })
                 }
-                None => {
-                    Statement::Delete(TransactionDeleteRequest { container, name, if_version, ..Default::default() })
-                }
+                None => Step::Delete(TransactionDeleteRequest { container, name, if_version, ..Default::default() }),
             })
         });
-        statements.collect()
+        steps.collect()
     }
 
     fn into_response(self, author: &Author, name: &str, is_dry_run: bool) -> DeployResponse {
@@ -266,7 +265,7 @@ impl CodePlan {
 }
 
 /// Deletes the stored files that neither version uses. Recent ones may belong to a deployment that is still uploading.
-fn unused_files(stored: &ListDocumentsResponse, name: &str, versions: [&Application; 2]) -> Vec<Statement> {
+fn unused_files(stored: &ListDocumentsResponse, name: &str, versions: [&Application; 2]) -> Vec<Step> {
     let hashes = versions.into_iter().flat_map(|version| version.files.values().chain(version.resources.values()));
     let used: HashSet<String> = hashes.map(|sha256| static_document(name, sha256)).collect();
     let now = Timestamp(stored.read.as_ref().map_or(0, |read| read.read_timestamp));
@@ -274,7 +273,7 @@ fn unused_files(stored: &ListDocumentsResponse, name: &str, versions: [&Applicat
     let unused = stored.documents.iter().filter(|info| !used.contains(&info.name) && is_old(info.version));
     let deletes = unused.take(UNUSED_FILE_DELETES_MAX).map(|info| {
         let (container, name) = (STATIC_CONTAINER.to_owned(), info.name.clone());
-        Statement::Delete(TransactionDeleteRequest { container, name, if_exists: true, ..Default::default() })
+        Step::Delete(TransactionDeleteRequest { container, name, if_exists: true, ..Default::default() })
     });
     deletes.collect()
 }
@@ -347,9 +346,9 @@ impl Author {
         Ok(missing.map(|file| file.path.clone()).collect())
     }
 
-    /// `files` has the path of the file behind each of the first statements, for errors.
-    async fn commit(&self, plan: &CodePlan, statements: Vec<Statement>, files: &[&str]) -> Result<(), Problem> {
-        if statements.is_empty() {
+    /// `files` has the path of the file behind each of the first steps, for errors.
+    async fn commit(&self, plan: &CodePlan, steps: Vec<Step>, files: &[&str]) -> Result<(), Problem> {
+        if steps.is_empty() {
             return Ok(());
         }
         let written = plan.change.edits.iter().filter(|(_, source)| source.is_some());
@@ -359,11 +358,10 @@ impl Author {
             let exists = || async { Ok(self.services.list_indexes(request.clone()).await?) };
             self.creating(container, exists).await?;
         }
-        let transaction =
-            AutoCommit { statements, isolation: Isolation::Snapshot, is_batch: true, needs_replay: false };
-        transaction.run_with(&self.services, None).await.map_err(|mut problem| {
-            let statement = problem.error.metadata.remove("operation").and_then(|index| index.parse::<usize>().ok());
-            match statement.and_then(|index| files.get(index)) {
+        let script = Script::batch(steps, Isolation::Snapshot);
+        auto_commit::run_with(&self.services, script).await.map_err(|mut problem| {
+            let step = problem.error.metadata.remove("operation").and_then(|index| index.parse::<usize>().ok());
+            match step.and_then(|index| files.get(index)) {
                 Some(path) => problem.with("file", path),
                 None => problem,
             }
@@ -393,18 +391,18 @@ impl Author {
         if !missing_files.is_empty() {
             return Ok(DeployResponse { missing_files, ..plan.into_response(self, name, false) });
         }
-        let (files, mut statements): (Vec<&str>, Vec<Statement>) = containers.puts(&plan.approver)?.into_iter().unzip();
-        statements.extend(containers.deletes());
-        statements.extend(plan.statements()?);
+        let (files, mut steps): (Vec<&str>, Vec<Step>) = containers.puts(&plan.approver)?.into_iter().unzip();
+        steps.extend(containers.deletes());
+        steps.extend(plan.steps()?);
         if !plan.change.edits.is_empty() {
-            statements.extend(unused_files(&stored, name, [&plan.deployed, &record_of(folder)]));
+            steps.extend(unused_files(&stored, name, [&plan.deployed, &record_of(folder)]));
         }
         containers.create(self).await?;
         let mut own = plan.change.after.endpoints.iter().filter(|it| it.application.as_ref() == Some(name));
         if own.any(|endpoint| endpoint.definition.as_ref().is_ok_and(|definition| definition.has_session)) {
             sessions::prepare_container(&self.catalog.services).await?;
         }
-        self.commit(&plan, statements, &files).await?;
+        self.commit(&plan, steps, &files).await?;
         if let Err(problem) = containers.clean_up(self).await {
             plan.warnings
                 .push(format!("an index that is no longer declared was not dropped: {}", problem.error.message));
@@ -462,7 +460,7 @@ impl Author {
         let plan = self.plan(name, None).await?;
         if !is_dry_run {
             let stored = list_owned(&self.services, STATIC_CONTAINER, name).await?;
-            self.commit(&plan, plan.statements()?, &[]).await?;
+            self.commit(&plan, plan.steps()?, &[]).await?;
             delete_listed(&self.services, STATIC_CONTAINER, stored).await?;
             if plan.deployed.settings.dialect.is_some() {
                 // Another application of this name must not inherit the logins.

@@ -1,6 +1,6 @@
 //! `POST /v1/batch`: puts, deletes and updates in one transaction.
 
-use crate::auto_commit::{self, AutoCommit, Statement};
+use crate::auto_commit;
 use crate::binary::checked_media_type;
 use crate::body::RequestBody;
 use crate::context::Context;
@@ -10,6 +10,7 @@ use crate::media::{ContentType, JSON};
 use crate::parameters::{isolation, number, wrong_value};
 use crate::{json, variables, views};
 use axum::response::Response;
+use phoenixmldb_proto::local::{Script, Step};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
     Metadata, QueryOptions, TransactionDeleteRequest, TransactionExecuteRequest, TransactionPutRequest,
@@ -98,13 +99,13 @@ struct Update<'a> {
     container: Option<String>,
 }
 
-fn statement(text: &str, what: &str) -> Result<Statement, Problem> {
+fn step(text: &str, what: &str) -> Result<Step, Problem> {
     let version = |version: Option<String>| version.map(|version| number("ifVersion", &version)).transpose();
     Ok(match json::parse::<Tag>(text, what)?.op.as_str() {
         "put" => {
             let put: Put<'_> = json::parse(text, what)?;
             let content = content_of_members(put.content, put.content_base64, put.media_type.is_some(), what)?;
-            Statement::Put(TransactionPutRequest {
+            Step::Put(TransactionPutRequest {
                 container: put.container,
                 name: put.name,
                 content: content.into(),
@@ -116,7 +117,7 @@ fn statement(text: &str, what: &str) -> Result<Statement, Problem> {
         }
         "delete" => {
             let delete: Delete = json::parse(text, what)?;
-            Statement::Delete(TransactionDeleteRequest {
+            Step::Delete(TransactionDeleteRequest {
                 container: delete.container,
                 name: delete.name,
                 if_exists: delete.if_exists.unwrap_or(false),
@@ -127,7 +128,7 @@ fn statement(text: &str, what: &str) -> Result<Statement, Problem> {
         "update" => {
             let update: Update<'_> = json::parse(text, what)?;
             let default_container = update.container.unwrap_or_default();
-            Statement::Execute(TransactionExecuteRequest {
+            Step::Execute(TransactionExecuteRequest {
                 query: update.query,
                 variables: variables::from_json(update.variables)?,
                 options: Some(QueryOptions { default_container, method: "auto".to_owned(), ..QueryOptions::default() }),
@@ -138,35 +139,30 @@ fn statement(text: &str, what: &str) -> Result<Statement, Problem> {
     })
 }
 
-fn parse(text: &str) -> Result<AutoCommit, Problem> {
+fn parse(text: &str) -> Result<Script, Problem> {
     let batch: Batch<'_> = json::parse(text, "the batch")?;
-    let mut statements = Vec::new();
+    let mut steps = Vec::new();
     let mut variable_values = 0;
     for (index, operation) in batch.operations.iter().enumerate() {
-        let parsed = statement(operation.get(), &format!("operation {index}"));
+        let parsed = step(operation.get(), &format!("operation {index}"));
         let parsed = parsed.map_err(|problem| problem.with("operation", index))?;
-        if let Statement::Execute(request) = &parsed {
+        if let Step::Execute(request) = &parsed {
             variable_values += request.variables.iter().map(|variable| 1 + variable.values.len()).sum::<usize>();
         }
         if variable_values > BATCH_VALUES_MAX {
             let message = format!("the variables of a batch are limited to {} values", BATCH_VALUES_MAX);
             return Err(Problem::new(Code::TooLarge, message).with("operation", index));
         }
-        statements.push(parsed);
+        steps.push(parsed);
     }
-    Ok(AutoCommit {
-        statements,
-        isolation: isolation(batch.isolation.as_deref())?,
-        is_batch: true,
-        needs_replay: false,
-    })
+    Ok(Script::batch(steps, isolation(batch.isolation.as_deref())?))
 }
 
 pub(crate) async fn apply(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
     let kind = ContentType::of(&context.headers);
     kind.require(&context.method, &[JSON])?;
     let batch = parse(&body.read_text_up_to(BATCH_BODY_BYTES_MAX, &kind).await?)?;
-    let committed = batch.run(&context).await?;
+    let committed = auto_commit::run(&context, batch).await?;
     let mut response = json::ok(&with_list(views::commit(&committed.commit), "warnings", &committed.warnings));
     auto_commit::describe(&committed, &mut response);
     Ok(response)

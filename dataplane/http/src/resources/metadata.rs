@@ -1,14 +1,15 @@
 //! `/v1/containers/{container}/metadata/{name}`.
 
 use super::documents::Download;
-use crate::auto_commit::{self, AutoCommit, Statement};
+use crate::auto_commit;
 use crate::body::RequestBody;
 use crate::conditions::{EntityTags, check_read, current_version, set_etag};
 use crate::context::Context;
 use crate::media::{ContentType, JSON, MERGE_PATCH};
 use crate::{json, write_id};
 use axum::response::Response;
-use phoenixmldb_proto::local::Output;
+use futures::FutureExt;
+use phoenixmldb_proto::local::{Output, Precondition, Script, Step};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{DocumentFormat, GetDocumentRequest, Isolation, Metadata, TransactionSetMetadataRequest};
 use serde::de::DeserializeOwned;
@@ -51,6 +52,16 @@ pub(crate) async fn patch(context: Context, mut body: RequestBody) -> Result<Res
     change(&context, request).await
 }
 
+fn version_matches(tags: EntityTags, context: &Context) -> Precondition {
+    let text = format!("{tags:?}");
+    let terms = (tags, context.services.clone(), context.container(), context.name());
+    let check = move || {
+        let (tags, services, container, name) = terms.clone();
+        async move { tags.require(current_version(&services, None, container, name).await?).map(drop) }.boxed()
+    };
+    Precondition { text, check: Box::new(check) }
+}
+
 async fn change(context: &Context, request: TransactionSetMetadataRequest) -> Result<Response, Problem> {
     let services = &context.services;
     let request = TransactionSetMetadataRequest { container: context.container(), name: context.name(), ..request };
@@ -64,7 +75,8 @@ async fn change(context: &Context, request: TransactionSetMetadataRequest) -> Re
             TransactionSetMetadataRequest { transaction_id, write_id: write_id::of(context).await?, ..request };
         return Ok(respond(services.transaction_set_metadata(request).await?.into_inner().metadata.as_ref()));
     }
-    let committed = AutoCommit::single(Statement::SetMetadata(request, tags), Isolation::Snapshot).run(context).await?;
+    let step = Step::SetMetadata(request, tags.map(|tags| version_matches(tags, context)));
+    let committed = auto_commit::run(context, Script::single(step, Isolation::Snapshot)).await?;
     let version = committed.commit.commit_timestamp;
     let metadata = match &committed.output {
         Output::Metadata(metadata) => Some(metadata.clone()),

@@ -1,6 +1,6 @@
 //! `PATCH /v1/containers/{container}/documents/{name}`: changes a JSON document with a merge patch.
 
-use crate::auto_commit::{self, AutoCommit, Statement};
+use crate::auto_commit;
 use crate::body::RequestBody;
 use crate::conditions::{EntityTags, set_etag};
 use crate::context::Context;
@@ -10,6 +10,7 @@ use crate::media::{ContentType, JSON, MERGE_PATCH, unsupported};
 use crate::write_id;
 use axum::http::StatusCode;
 use axum::response::Response;
+use phoenixmldb_proto::local::Script;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{Isolation, SchemaViolation};
 use phoenixmldb_proto::violations::with_list;
@@ -45,7 +46,7 @@ pub(crate) async fn document(context: Context, mut body: RequestBody) -> Result<
         let warnings = patch.run(&context.services, transaction_id, write_id::of(&context).await?).await?;
         return Ok(patched(&warnings));
     }
-    let committed = AutoCommit::single(Statement::Patch(patch), Isolation::Snapshot).run(&context).await?;
+    let committed = auto_commit::run(&context, Script::single(patch.into_step(), Isolation::Snapshot)).await?;
     let mut response = patched(&committed.warnings);
     auto_commit::describe(&committed, &mut response);
     set_etag(&mut response, committed.commit.commit_timestamp, "");

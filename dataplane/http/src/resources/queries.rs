@@ -1,6 +1,6 @@
 //! `/v1/query`, `/v1/update`, `/v1/explain` and `/v1/queries`.
 
-use crate::auto_commit::{self, AutoCommit, Statement};
+use crate::auto_commit;
 use crate::body::RequestBody;
 use crate::context::{Context, not_in_transaction};
 use crate::json::{self, without_nulls};
@@ -12,6 +12,7 @@ use crate::{headers, variables, write_id};
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
+use phoenixmldb_proto::local::{Script, Step};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
     Consistency, ExecuteRequest, ExplainRequest, KillQueryRequest, ListQueriesRequest, QueryOptions, RunningQuery,
@@ -226,8 +227,9 @@ pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Re
         return writer.respond(query.run_in(&context, transaction_id, write_id, false).await?).await;
     }
     let isolation = parameters::isolation(query.isolation.as_deref())?;
-    let update = AutoCommit::single(Statement::Execute(query.into_statement()?), isolation);
-    let committed = AutoCommit { needs_replay: context.parameters.flag("replayable")?, ..update }.run(&context).await?;
+    let update = Script::single(Step::Execute(query.into_statement()?), isolation);
+    let needs_replay = context.parameters.flag("replayable")?;
+    let committed = auto_commit::run(&context, Script { needs_replay, ..update }).await?;
     writer.commit_timestamp = Some(committed.commit.commit_timestamp);
     auto_commit::respond(committed, writer).await
 }

@@ -96,14 +96,14 @@ impl Client {
             }
             Step::SetMetadata(request, precondition) => {
                 // Any other write to the document since the transaction began makes the commit fail.
-                if let Some(check) = precondition {
-                    check().await?;
+                if let Some(precondition) = precondition {
+                    (precondition.check)().await?;
                 }
                 let request = TransactionSetMetadataRequest { transaction_id, ..request.clone() };
                 let set = self.call(path!("TransactionSetMetadata"), request, ForwardingRpc::transaction_set_metadata);
                 Ok(Output::Metadata(set.await?.into_inner().metadata.unwrap_or_default()))
             }
-            Step::Rewrite { container, name, rewrite } => {
+            Step::Rewrite { container, name, rewrite, .. } => {
                 let read = TransactionGetRequest {
                     transaction_id: transaction_id.clone(),
                     container: container.clone(),
@@ -194,6 +194,7 @@ pub(super) enum Plan {
 
 pub(super) struct Attempt<'a> {
     pub(super) rpc: &'a Arc<ForwardingRpc>,
+    pub(super) caller: Arc<dyn Caller>,
     pub(super) script: &'a Script,
     pub(super) plan: Plan,
     pub(super) deadline: Instant,
@@ -300,7 +301,7 @@ impl Attempt<'_> {
     /// Leaves its transaction in `begin`, as the predecessor of the next attempt.
     pub(super) async fn run(&self, begin: &mut BeginTransactionRequest) -> Result<Committed, Problem> {
         let script = self.script;
-        let client = Client { rpc: self.rpc.clone(), caller: script.caller.clone(), deadline: self.deadline };
+        let client = Client { rpc: self.rpc.clone(), caller: self.caller.clone(), deadline: self.deadline };
         let may_be_remote = begin.at_leader && !begin.retry_of.is_empty();
         let (_, begun, extensions) = self.begin(&client, begin.clone()).await?.into_parts();
         if let Some(commit) = begun.earlier_commit {

@@ -6,7 +6,7 @@
 use super::attempt::{Attempt, Plan};
 use super::forwarding::ForwardingRpc;
 use phoenixmldb_coordinator::ConflictBackoff;
-use phoenixmldb_proto::local::{Committed, Pending, Script, Transactions};
+use phoenixmldb_proto::local::{Caller, Committed, Pending, Script, Transactions};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::BeginTransactionRequest;
 use phoenixmldb_types::Code;
@@ -15,10 +15,10 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 impl Transactions for ForwardingRpc {
-    fn run(self: Arc<Self>, script: Script) -> Pending<'static, Result<Committed, Problem>> {
+    fn run(self: Arc<Self>, caller: Arc<dyn Caller>, script: Script) -> Pending<'static, Result<Committed, Problem>> {
         Box::pin(async move {
             let deadline = Instant::now() + script.timeout;
-            let mut attempt = Attempt { rpc: &self, script: &script, plan: Plan::AllSteps, deadline };
+            let mut attempt = Attempt { rpc: &self, caller, script: &script, plan: Plan::AllSteps, deadline };
             let mut begin = BeginTransactionRequest {
                 isolation: script.isolation.into(),
                 timeout_ms: u64::try_from(script.timeout.as_millis()).ok(),

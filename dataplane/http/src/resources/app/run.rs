@@ -5,7 +5,7 @@ use super::{Failure, Visit, errors};
 use phoenixmldb_types::Code;
 
 use crate::applications::folder::media_type_of;
-use crate::auto_commit::{self, AutoCommit, Statement};
+use crate::auto_commit;
 use crate::endpoints::arguments::{Arguments, with_xml_line_breaks};
 use crate::endpoints::definition::{Definition, Origin};
 use crate::endpoints::input::{Field, Input, cookies};
@@ -19,6 +19,7 @@ use crate::sessions::{self, Session};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use futures::StreamExt;
+use phoenixmldb_proto::local::{Script, Step};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{ExecuteRequest, QueryOptions, TransactionExecuteRequest, Variable, WriteId};
 use phoenixmldb_xquery::web::{Invocation, Request};
@@ -250,11 +251,10 @@ impl Visit {
         }
         let retry = Retry::of(context, endpoint, definition, &invocation.request).await?;
         variables.extend(retry.as_ref().and_then(|retry| retry.digest.clone()));
-        let statement =
-            Statement::Execute(TransactionExecuteRequest { query, variables, options, ..Default::default() });
+        let step = Step::Execute(TransactionExecuteRequest { query, variables, options, ..Default::default() });
         let write_id = retry.as_ref().map(|retry| retry.write_id.clone());
-        let transaction = AutoCommit::single(statement, definition.isolation);
-        let mut committed = transaction.run_with(&context.services, write_id).await?;
+        let script = Script { write_id, ..Script::single(step, definition.isolation) };
+        let mut committed = auto_commit::run_with(&context.services, script).await?;
         let private = retry.as_ref().filter(|retry| retry.is_private());
         *write =
             private.map(|retry| PrivateWrite { id: retry.write_id.clone(), is_replayed: committed.commit.replayed });
