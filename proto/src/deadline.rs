@@ -8,9 +8,14 @@ use tonic::Request;
 /// [`REQUEST_DEADLINE_MS_MAX`].
 #[must_use]
 pub fn limit<T>(request: &Request<T>) -> Duration {
-    let given = request.metadata().get("grpc-timeout").and_then(|value| value.to_str().ok()).and_then(grpc_timeout);
+    limit_of(request.metadata().get("grpc-timeout").and_then(|value| value.to_str().ok()).unwrap_or_default())
+}
+
+/// As [`limit`], for the value of the header.
+#[must_use]
+pub fn limit_of(header: &str) -> Duration {
     let default = Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT);
-    given.unwrap_or(default).min(Duration::from_millis(REQUEST_DEADLINE_MS_MAX))
+    grpc_timeout(header).unwrap_or(default).min(Duration::from_millis(REQUEST_DEADLINE_MS_MAX))
 }
 
 /// Reads a timeout in the form of the gRPC protocol: a number and a unit, such as `100m` for 100 milliseconds.

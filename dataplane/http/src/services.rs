@@ -17,7 +17,6 @@ use phoenixmldb_xquery::web::Invocation;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use tonic::transport::server::TcpConnectInfo;
 use tonic::{Extensions, Request, Response, Status};
 
 /// What the HTTP API is built on.
@@ -200,7 +199,6 @@ impl Caller for Services {
         extensions: &'a mut Extensions,
     ) -> Pending<'a, Result<Arc<dyn Admission>, Status>> {
         if let Some(connection) = &self.connection {
-            extensions.insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.client()) });
             extensions.insert(connection.clone());
         }
         if let Some(key) = self.idempotency_key {

@@ -1,4 +1,4 @@
-//! Extensions of the in-process calls that a node makes for idempotent requests. Clients cannot set them.
+//! What the HTTP API tells the coordinator about an idempotent request. Clients cannot set it.
 
 use std::time::Instant;
 
@@ -11,10 +11,6 @@ pub struct IdempotencyKey {
     /// The body names the documents, so two requests with one key need not have a shard in common.
     pub is_bulk_load: bool,
 }
-
-/// The encoded result of a request. A commit stores it under its write id, and a replayed commit returns it.
-#[derive(Clone, Debug, Default)]
-pub struct CommitResult(pub Vec<u8>);
 
 /// The only document that every attempt of a transaction changes. Its shard can then keep the write id, as it does for a put.
 #[derive(Clone, Debug)]

@@ -41,7 +41,6 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::either::Either;
-use tonic::transport::server::TcpConnectInfo;
 use tower::ServiceExt;
 
 /// The first bytes of every HTTP/2 client.
@@ -244,8 +243,6 @@ impl Server {
         hang_up: &Arc<Notify>,
     ) -> impl Future<Output = Result<Response<Answer>, !>> + use<> {
         let connection = &self.proxies.borrow().resolve(connection, request.headers_mut());
-        // Services ask for it with `remote_addr()`.
-        request.extensions_mut().insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.client()) });
         request.extensions_mut().insert(connection.clone());
         let incarnation = self.incarnation.borrow().clone();
         let refused = incarnation.as_ref().and_then(|own| cluster_header::refuse(own, &request));

@@ -27,7 +27,6 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::server::TcpConnectInfo;
 use tonic::{Request, Response, Status, Streaming};
 use tower::ServiceExt;
 
@@ -101,9 +100,6 @@ impl Caller {
             headers.insert("grpc-timeout", HeaderValue::from_str(&call.timeout).map_err(malformed)?);
         }
         if let Some(connection) = &self.connection {
-            request
-                .extensions_mut()
-                .insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.client()) });
             request.extensions_mut().insert(connection.clone());
         }
         Ok(request)

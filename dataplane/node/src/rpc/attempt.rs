@@ -1,71 +1,67 @@
 //! One attempt of `runner.rs`: begins a transaction, takes the steps of the script, and commits.
 
-use super::forwarding::{AfterQuery, ForwardingRpc};
+use super::context::RequestContext;
+use super::forwarding::{
+    AfterQuery, BEGIN, COMMIT, DELETE, EXECUTE, ForwardingRpc, GET, PUT, ROLLBACK, SET_METADATA, SHOW,
+    TransactionMethod,
+};
 use super::transaction_id::TransactionId;
-use super::wire::for_caller;
+use super::transactions::Recalled;
 use crate::limits::{STORED_RESULT_BYTES_MAX, UPDATE_RESULT_BYTES_MAX};
 use phoenixmldb_proto::call_outcome::leaves_open;
-use phoenixmldb_proto::local::{
-    Admission, AdmittedMessages, Answer, Caller, Committed, Output, Script, Step, answered,
-};
+use phoenixmldb_proto::local::{Admission, AdmittedMessages, Caller, Committed, Output, Script, Step, answered};
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_proto::v1::transaction_service_server::TransactionService;
 use phoenixmldb_proto::v1::{
-    BeginTransactionRequest, BeginTransactionResponse, CommitTransactionRequest, CommitTransactionResponse,
-    ExecuteResponse, GetTransactionRequest, RollbackTransactionRequest, RollbackTransactionResponse, SchemaViolation,
-    TransactionDeleteRequest, TransactionExecuteRequest, TransactionExecuteResponse, TransactionGetRequest,
-    TransactionPutRequest, TransactionSetMetadataRequest,
+    BeginTransactionRequest, CommitTransactionResponse, ExecuteResponse, GetTransactionRequest,
+    RollbackTransactionResponse, SchemaViolation, TransactionDeleteRequest, TransactionExecuteRequest,
+    TransactionExecuteResponse, TransactionGetRequest, TransactionPutRequest, TransactionSetMetadataRequest,
 };
 use phoenixmldb_types::Code;
-use phoenixmldb_types::idempotency::{CommitResult, OnlyDocument};
-use phoenixmldb_types::limits::WARNINGS_MAX;
+use phoenixmldb_types::idempotency::OnlyDocument;
+use phoenixmldb_types::limits::{REQUEST_DEADLINE_MS_MAX, WARNINGS_MAX};
 use prost::Message;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use tonic::{Extensions, Request, Response, Status};
+use tonic::{Extensions, Status};
 
-/// The gRPC path of a method of `TransactionService`.
-macro_rules! path {
-    ($method:literal) => {
-        concat!("/phoenixmldb.v1.TransactionService/", $method)
-    };
-}
-
-/// Makes calls as a client of the service would.
+/// Has each call of a script admitted, audited and counted like that of a client.
 #[derive(Clone)]
-struct Client {
-    rpc: Arc<ForwardingRpc>,
-    caller: Arc<dyn Caller>,
-    deadline: Instant,
+pub(super) struct Calls {
+    pub(super) rpc: Arc<ForwardingRpc>,
+    pub(super) caller: Arc<dyn Caller>,
+    /// The timeout of the script.
+    pub(super) timeout: Duration,
+    pub(super) deadline: Instant,
 }
 
-impl Client {
-    async fn admit<T>(&self, path: &'static str, message: T) -> Result<(Request<T>, Arc<dyn Admission>), Status> {
-        let mut request = Request::new(message);
-        request.set_timeout(self.deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1)));
-        let admission = self.caller.admit(path, request.extensions_mut()).await?;
-        Ok((request, admission))
+impl Calls {
+    async fn admit(&self, method: TransactionMethod) -> Result<(RequestContext, Arc<dyn Admission>), Status> {
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        let timeout = left.clamp(Duration::from_millis(1), Duration::from_millis(REQUEST_DEADLINE_MS_MAX));
+        let mut extensions = Extensions::new();
+        let admission = self.caller.admit(method.path, &mut extensions).await?;
+        Ok((RequestContext::new(self.rpc.coordinator(), &extensions, Some(timeout))?, admission))
     }
 
-    async fn call<'a, T, U>(
-        &'a self,
-        path: &'static str,
-        message: T,
-        method: impl FnOnce(&'a ForwardingRpc, Request<T>) -> Answer<'a, U>,
-    ) -> Result<Response<U>, Status> {
-        let (request, admission) = self.admit(path, message).await?;
-        answered(&*admission, method(&self.rpc, request).await).await
+    async fn make<T, F: Future<Output = Result<T, Status>> + Send>(
+        &self,
+        method: TransactionMethod,
+        work: impl FnOnce(RequestContext) -> F,
+    ) -> Result<T, Status> {
+        let (context, admission) = self.admit(method).await?;
+        Ok(answered(&*admission, self.rpc.count(method, Box::pin(work(context))).await).await?.into_inner())
     }
 
     async fn put(&self, request: TransactionPutRequest) -> Result<Output, Problem> {
-        let put = self.call(path!("TransactionPut"), request, ForwardingRpc::transaction_put).await?;
-        Ok(Output::Warnings(put.into_inner().document.unwrap_or_default().warnings))
+        let put = self.make(PUT, |context| self.rpc.put(context, request)).await?;
+        Ok(Output::Warnings(put.document.unwrap_or_default().warnings))
     }
 
     async fn execute(&self, request: TransactionExecuteRequest, after: AfterQuery) -> Result<Output, Problem> {
-        let (request, admission) = self.admit(path!("TransactionExecute"), request).await?;
-        let response = answered(&*admission, Box::pin(self.rpc.execute_before(request, after)).await).await?;
+        let (context, admission) = self.admit(EXECUTE).await?;
+        let started = self.rpc.count(EXECUTE, Box::pin(self.rpc.execute(context, request, after))).await;
+        let response = answered(&*admission, started).await?;
         let mut stream = AdmittedMessages::new(response.into_inner(), admission);
         let mut messages = Vec::new();
         let mut bytes = 0;
@@ -88,7 +84,7 @@ impl Client {
             Step::Put(request) => self.put(TransactionPutRequest { transaction_id, ..request.clone() }).await,
             Step::Delete(request) => {
                 let request = TransactionDeleteRequest { transaction_id, ..request.clone() };
-                self.call(path!("TransactionDelete"), request, ForwardingRpc::transaction_delete).await?;
+                self.make(DELETE, |context| self.rpc.delete(context, request)).await?;
                 Ok(Output::None)
             }
             Step::Execute(request) => {
@@ -100,53 +96,39 @@ impl Client {
                     (precondition.check)().await?;
                 }
                 let request = TransactionSetMetadataRequest { transaction_id, ..request.clone() };
-                let set = self.call(path!("TransactionSetMetadata"), request, ForwardingRpc::transaction_set_metadata);
-                Ok(Output::Metadata(set.await?.into_inner().metadata.unwrap_or_default()))
+                let set = self.make(SET_METADATA, |context| self.rpc.set_metadata(context, request)).await?;
+                Ok(Output::Metadata(set.metadata.unwrap_or_default()))
             }
             Step::Rewrite { container, name, rewrite, .. } => {
-                let read = TransactionGetRequest {
-                    transaction_id: transaction_id.clone(),
-                    container: container.clone(),
-                    name: name.clone(),
-                    ..TransactionGetRequest::default()
-                };
-                let found = self.call(path!("TransactionGet"), read, ForwardingRpc::transaction_get).await?;
-                let put = TransactionPutRequest {
-                    transaction_id,
-                    container: container.clone(),
-                    name: name.clone(),
-                    content: rewrite(found.into_inner())?,
-                    ..TransactionPutRequest::default()
-                };
-                self.put(put).await
+                let (container, name) = (container.clone(), name.clone());
+                let read = TransactionGetRequest { transaction_id, container, name, ..Default::default() };
+                let content = rewrite(self.make(GET, |context| self.rpc.get(context, read.clone())).await?)?;
+                let TransactionGetRequest { transaction_id, container, name, .. } = read;
+                self.put(TransactionPutRequest { transaction_id, container, name, content, ..Default::default() }).await
             }
         }
     }
 
-    async fn rollback(&self, transaction_id: String) -> Result<Response<RollbackTransactionResponse>, Status> {
-        let request = RollbackTransactionRequest { transaction_id };
-        self.call(path!("RollbackTransaction"), request, ForwardingRpc::rollback_transaction).await
+    /// The attempt may have failed because its time is up.
+    fn with_more_time(&self) -> Self {
+        Self { deadline: Instant::now() + self.timeout, ..self.clone() }
     }
 
-    /// The attempt may have failed because its time is up.
-    fn with_more_time(&self, timeout: Duration) -> Self {
-        Self { deadline: Instant::now() + timeout, ..self.clone() }
+    async fn rollback(self, transaction_id: String) -> Recalled<RollbackTransactionResponse> {
+        self.make(ROLLBACK, |context| self.rpc.rollback(context, transaction_id)).await
     }
 }
 
 /// Rolls a transaction back if the client disconnects before it has ended.
-struct RollbackGuard {
-    client: Client,
-    timeout: Duration,
+struct RollbackGuard<'a> {
+    calls: &'a Calls,
     transaction_id: Option<String>,
 }
 
-impl Drop for RollbackGuard {
+impl Drop for RollbackGuard<'_> {
     fn drop(&mut self) {
-        if let (Some(transaction_id), Ok(runtime)) = (self.transaction_id.take(), tokio::runtime::Handle::try_current())
-        {
-            let client = self.client.with_more_time(self.timeout);
-            runtime.spawn(async move { client.rollback(transaction_id).await });
+        if let (Some(id), Ok(runtime)) = (self.transaction_id.take(), tokio::runtime::Handle::try_current()) {
+            runtime.spawn(self.calls.with_more_time().rollback(id));
         }
     }
 }
@@ -162,7 +144,7 @@ fn warnings_of(output: &Output) -> &[SchemaViolation] {
 }
 
 /// The result of a query as it is stored for retries; `None` if it is too long.
-fn to_stored(output: &Output) -> Option<CommitResult> {
+fn to_stored(output: &Output) -> Option<Vec<u8>> {
     let Output::Messages(messages) = output else { return None };
     let items = || messages.iter().flat_map(|message| &message.items);
     if items().map(Message::encoded_len).sum::<usize>() > STORED_RESULT_BYTES_MAX {
@@ -175,7 +157,7 @@ fn to_stored(output: &Output) -> Option<CommitResult> {
         whole.summary.as_mut()?.shards.clear();
         whole.summary.as_mut()?.warnings.truncate(1);
     }
-    Some(CommitResult(whole.encode_to_vec()))
+    Some(whole.encode_to_vec())
 }
 
 fn unknown_outcome(cause: &Problem, transaction_id: &str) -> Problem {
@@ -193,11 +175,9 @@ pub(super) enum Plan {
 }
 
 pub(super) struct Attempt<'a> {
-    pub(super) rpc: &'a Arc<ForwardingRpc>,
-    pub(super) caller: Arc<dyn Caller>,
+    pub(super) calls: Calls,
     pub(super) script: &'a Script,
     pub(super) plan: Plan,
-    pub(super) deadline: Instant,
 }
 
 impl Attempt<'_> {
@@ -233,9 +213,9 @@ impl Attempt<'_> {
         self.script.steps.iter().filter_map(lookup).collect()
     }
 
-    /// The commit of an earlier request, with the result that the `extensions` of the call carry.
-    fn replay(&self, commit: CommitTransactionResponse, extensions: &Extensions) -> Committed {
-        let stored = extensions.get().and_then(|CommitResult(bytes)| ExecuteResponse::decode(&bytes[..]).ok());
+    /// The commit of an earlier request, with the result that it has stored.
+    fn replay(&self, commit: CommitTransactionResponse, result: Option<&[u8]>) -> Committed {
+        let stored = result.and_then(|bytes| ExecuteResponse::decode(bytes).ok());
         let output = match stored.filter(|message| message.summary.is_some()) {
             Some(message) => Output::Messages(vec![message]),
             None if self.has_result() => Output::Omitted,
@@ -247,19 +227,16 @@ impl Attempt<'_> {
     /// Ends an attempt after a failed call. A remote coordinator may have committed it regardless, or may have failed itself.
     async fn abandon(
         &self,
-        mut guard: RollbackGuard,
+        mut guard: RollbackGuard<'_>,
         problem: Problem,
         may_be_remote: bool,
     ) -> Result<Committed, Problem> {
         let transaction_id = guard.transaction_id.clone().unwrap_or_default();
-        let client = guard.client.with_more_time(guard.timeout);
-        let rollback = client.rollback(transaction_id.clone()).await;
+        let rollback = self.calls.with_more_time().rollback(transaction_id.clone()).await;
         guard.transaction_id = None;
         // A concurrent attempt with the same write id may have committed, and caused this failure.
-        if let Ok(response) = &rollback
-            && let Some(commit) = response.get_ref().earlier_commit
-        {
-            return Ok(self.replay(commit, response.extensions()));
+        if let Ok((RollbackTransactionResponse { earlier_commit: Some(commit), .. }, result)) = &rollback {
+            return Ok(self.replay(*commit, result.as_deref()));
         }
         if !may_be_remote {
             // Without that lookup, the failure may be an effect of such a commit.
@@ -267,10 +244,9 @@ impl Attempt<'_> {
         }
         if rollback.is_err() {
             let request = GetTransactionRequest { transaction_id: transaction_id.clone(), settle: true };
-            let client = client.with_more_time(guard.timeout);
-            let settled = client.call(path!("GetTransaction"), request, ForwardingRpc::get_transaction).await;
-            let settled = settled.ok().and_then(|response| response.into_inner().transaction);
-            if settled.is_none_or(|info| info.state != "aborted") {
+            let calls = self.calls.with_more_time();
+            let settled = calls.make(SHOW, |context| calls.rpc.show(context, request)).await;
+            if settled.ok().and_then(|settled| settled.transaction).is_none_or(|info| info.state != "aborted") {
                 return Err(unknown_outcome(&problem, &transaction_id));
             }
         }
@@ -281,44 +257,26 @@ impl Attempt<'_> {
             .help("retry the request"))
     }
 
-    async fn begin(
-        &self,
-        client: &Client,
-        begin: BeginTransactionRequest,
-    ) -> Result<Response<BeginTransactionResponse>, Status> {
-        let (mut request, admission) = client.admit(path!("BeginTransaction"), begin).await?;
-        if let Some(document) = self.only_document() {
-            request.extensions_mut().insert(document);
-        }
-        let coordinator = for_caller(self.rpc.coordinator(), &request)?;
-        let response = answered(&*admission, self.rpc.begin_transaction(request).await).await?;
-        if let Some(open) = &response.get_ref().transaction {
-            coordinator.look_ahead(TransactionId::parse(&open.transaction_id)?.handle, self.lookups());
-        }
-        Ok(response)
-    }
-
     /// Leaves its transaction in `begin`, as the predecessor of the next attempt.
     pub(super) async fn run(&self, begin: &mut BeginTransactionRequest) -> Result<Committed, Problem> {
-        let script = self.script;
-        let client = Client { rpc: self.rpc.clone(), caller: self.caller.clone(), deadline: self.deadline };
+        let Self { calls, script, .. } = self;
         let may_be_remote = begin.at_leader && !begin.retry_of.is_empty();
-        let (_, begun, extensions) = self.begin(&client, begin.clone()).await?.into_parts();
+        let (context, admission) = calls.admit(BEGIN).await?;
+        let coordinator = context.coordinator.clone();
+        let begun = calls.rpc.count(BEGIN, Box::pin(calls.rpc.begin(context, begin.clone(), self.only_document())));
+        let (begun, result) = answered(&*admission, begun.await).await?.into_inner();
         if let Some(commit) = begun.earlier_commit {
-            return Ok(self.replay(commit, &extensions));
+            return Ok(self.replay(commit, result.as_deref()));
         }
         let transaction_id = begun.transaction.unwrap_or_default().transaction_id;
+        coordinator.look_ahead(TransactionId::parse(&transaction_id)?.handle, self.lookups());
         begin.retry_of.clone_from(&transaction_id);
-        let mut guard = RollbackGuard {
-            client: client.clone(),
-            timeout: script.timeout,
-            transaction_id: Some(transaction_id.clone()),
-        };
+        let mut guard = RollbackGuard { calls, transaction_id: Some(transaction_id.clone()) };
         let mut output = if self.has_result() { Output::Omitted } else { Output::None };
         let mut warnings = Vec::new();
         let after = if may_be_remote { AfterQuery::Commit } else { AfterQuery::Anything };
         for (index, step) in script.steps.iter().enumerate().filter(|_| self.plan == Plan::AllSteps) {
-            output = match client.take(step, transaction_id.clone(), after).await {
+            output = match calls.take(step, transaction_id.clone(), after).await {
                 Ok(output) => output,
                 Err(problem) => {
                     let problem = if script.is_batch { problem.with("operation", index) } else { problem };
@@ -333,19 +291,12 @@ impl Attempt<'_> {
             let problem = Problem::new(Code::TooLarge, "the result is too long to be stored for retries");
             return self.abandon(guard, problem, may_be_remote).await;
         }
-        let request = CommitTransactionRequest { transaction_id: transaction_id.clone() };
-        let committed = client.call(path!("CommitTransaction"), request, |rpc, mut request| {
-            if let Some(result) = stored {
-                request.extensions_mut().insert(result);
-            }
-            rpc.commit_transaction(request)
-        });
-        match committed.await.map_err(Problem::from) {
-            Ok(commit) => {
+        let committed = calls.make(COMMIT, |context| calls.rpc.commit(context, transaction_id.clone(), stored)).await;
+        match committed.map_err(Problem::from) {
+            Ok((commit, result)) => {
                 guard.transaction_id = None;
-                let (_, commit, extensions) = commit.into_parts();
                 Ok(if commit.replayed {
-                    self.replay(commit, &extensions)
+                    self.replay(commit, result.as_deref())
                 } else {
                     Committed { commit, output, warnings }
                 })

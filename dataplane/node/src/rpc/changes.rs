@@ -1,6 +1,7 @@
 //! `ChangeService`: change feeds and document histories.
 
-use super::wire::{document_text, for_caller, invalid, metadata_to_wire, note_document};
+use super::context::{for_caller, note_document};
+use super::wire::{document_text, invalid, metadata_to_wire};
 use crate::error::status;
 use crate::limits::FEED_RESPONSE_BYTES_MAX;
 use crate::metrics::counters::{Method, NodeCounters};

@@ -1,7 +1,8 @@
 //! `ContainerService`. The control plane creates, renames and deletes containers; this node's cluster map
 //! answers the rest.
 
-use super::wire::{for_caller, invalid};
+use super::context::for_caller;
+use super::wire::invalid;
 use crate::error::status;
 use crate::metrics::counters::{Method, NodeCounters};
 use crate::statistics::add_statistics;

@@ -1,6 +1,7 @@
 //! `DeletionService`.
 
-use super::wire::{for_caller, invalid};
+use super::context::for_caller;
+use super::wire::invalid;
 use crate::error::status;
 use crate::maintenance::cluster::retention_ms;
 use phoenixmldb_coordinator::{Coordinator, Purged};

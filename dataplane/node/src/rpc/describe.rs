@@ -1,7 +1,8 @@
 //! `DescribeContainer`: the paths of a container.
 
+use super::context::RequestContext;
 use super::query_limits::QueryLimits;
-use super::wire::{for_caller, invalid, peer_address};
+use super::wire::invalid;
 use phoenixmldb_coordinator::{Coordinator, DescribeRequest, DescribeView, Described};
 use phoenixmldb_proto::v1::{
     DescribeContainerRequest, DescribeContainerResponse, DescriptionView, HistogramBucket, PathDescription, ValueCount,
@@ -63,15 +64,15 @@ pub(super) async fn describe(
     now_ms: u64,
     request: Request<DescribeContainerRequest>,
 ) -> Result<Response<DescribeContainerResponse>, Status> {
-    let coordinator = for_caller(coordinator, &request)?;
+    let context = RequestContext::of(coordinator, &request)?;
     let DescribeContainerRequest { container, prefix, path, view } = request.get_ref();
     let view = match DescriptionView::try_from(*view).map_err(|_| invalid("view", "must be paths, names or auto"))? {
         DescriptionView::Unspecified | DescriptionView::Paths => DescribeView::Paths,
         DescriptionView::Names => DescribeView::Names,
         DescriptionView::Auto => DescribeView::Auto,
     };
-    let asked = DescribeRequest { container, prefix, path, view, peer_address: &peer_address(&request), now_ms };
-    let described = coordinator.describe(asked, limits.time_for(&request)).await;
+    let asked = DescribeRequest { container, prefix, path, view, peer_address: &context.client_address(), now_ms };
+    let described = context.coordinator.describe(asked, limits.time_for(context.timeout)).await;
     let (Described { description, is_by_name, paths }, at) = described.map_err(|error| limits.status(error))?;
     Ok(Response::new(DescribeContainerResponse {
         container: container.clone(),

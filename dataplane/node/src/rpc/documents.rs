@@ -1,11 +1,12 @@
 //! `DocumentService`, through this node's coordinator.
 
+use super::context::{for_caller, note_document};
 use super::document_batches::batch_response;
 use super::document_streams::{binary_pieces_of, next_piece, pieces_of, text_of};
 use super::page_token;
 use super::wire::{
-    consistency_from_wire, document_to_wire, for_caller, format_from_wire, invalid, media_type_from_wire,
-    metadata_from_wire, metadata_to_wire, note_document, read_info, session_stamp, text_as, text_format,
+    consistency_from_wire, document_to_wire, format_from_wire, invalid, media_type_from_wire, metadata_from_wire,
+    metadata_to_wire, read_info, session_stamp, text_as, text_format,
 };
 use crate::error::{public_error, status};
 use crate::limits::{INLINE_DOCUMENT_BYTES_MAX, UPLOAD_MEMORY_BYTES, UPLOADS_MAX, WHOLE_PUTS_MIN};
@@ -13,7 +14,6 @@ use crate::memory::write_bytes_max;
 use crate::metrics::counters::{Method, NodeCounters, increment};
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use phoenixmldb_access::Call;
 use phoenixmldb_coordinator::documents::{DocumentInfo, GetManyRequest};
 use phoenixmldb_coordinator::{
     Coordinator, CoordinatorError, GetRequest, ListRequest, NewDocument, PutRequest, PutResult,
@@ -149,13 +149,13 @@ impl DocumentRpc {
         request: Request<Messages<PutDocumentPiece>>,
     ) -> Result<Response<PutDocumentResponse>, Status> {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
-        let (call, mut messages) = (request.extensions().get::<Call>().cloned(), request.into_inner());
+        let mut messages = request.into_inner();
         let mut first = next_piece(&mut messages).await.map_err(status)?;
         let put = first.put.take().filter(|put| put.content.is_empty());
         let put = put.ok_or_else(|| {
             invalid("put", "the first message must set put, and content must be sent outside that field")
         })?;
-        call.inspect(|call| call.note_document(&put.container, &put.name));
+        coordinator.call().note_document(&put.container, &put.name);
         let busy = |_| {
             status(CoordinatorError::Overloaded {
                 what: format!("{UPLOADS_MAX} streaming uploads are already in progress on this node"),

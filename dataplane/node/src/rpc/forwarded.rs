@@ -3,10 +3,12 @@
 //! The forwarding node has authenticated the client, and keeps the audit log and the request metrics. It is trusted to
 //! name the user, as it is trusted to write to shards. Permissions are checked here. A call is never forwarded twice.
 
+use super::context::RequestContext;
 use super::endpoint_wire::{MediaTypeOf, call_from_wire, invocation_from_wire};
 use super::shard::wrong_cluster;
-use super::transactions::{ExecuteStream, TransactionRpc};
-use super::wire::{ForwardedFor, for_caller, invalid};
+use super::transaction_id::TransactionId;
+use super::transactions::{ExecuteStream, Recalled, TransactionRpc};
+use super::wire::invalid;
 use crate::error::status;
 use crate::limits::EARLY_COMMIT_SUMMARY_BYTES_MAX;
 use futures::stream::BoxStream;
@@ -14,12 +16,11 @@ use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_access::{Call, Caller, EndpointCall, Need, Permissions, need};
 use phoenixmldb_coordinator::RetryTransfer;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::deadline::limit;
+use phoenixmldb_proto::deadline::limit_of;
 use phoenixmldb_proto::internal::forward_service_server::ForwardService;
 use phoenixmldb_proto::internal::{ForwardedError, ForwardedRequest, ForwardedResponse, PingRequest, PingResponse};
-use phoenixmldb_proto::v1::{ExecuteResponse, TransactionExecuteRequest, TransactionExecuteResponse};
+use phoenixmldb_proto::v1::{self, ExecuteResponse, TransactionExecuteRequest, TransactionExecuteResponse};
 use phoenixmldb_shard::ShardCommand;
-use phoenixmldb_types::idempotency::CommitResult;
 use phoenixmldb_types::{Code, ShardId};
 use prost::Message;
 use std::sync::Arc;
@@ -32,22 +33,8 @@ pub(crate) struct ForwardedRpc {
     media_type_of: MediaTypeOf,
 }
 
-/// The client's request, as if it had passed this node's gate.
-fn client_request<T: Message + Default>(forwarded: &ForwardedRequest, call: &Call) -> Result<Request<T>, Status> {
-    let mut request = Request::new(T::decode(forwarded.request.clone()).map_err(|error| invalid("request", error))?);
-    if let Some(timeout) = forwarded.timeout.parse().ok().filter(|_| !forwarded.timeout.is_empty()) {
-        request.metadata_mut().insert("grpc-timeout", timeout);
-    }
-    request.extensions_mut().insert(call.clone());
-    request.extensions_mut().insert(ForwardedFor(forwarded.client_address.clone()));
-    if let Some(result) = &forwarded.commit_result {
-        request.extensions_mut().insert(CommitResult(result.to_vec()));
-    }
-    if let Some(retry) = &forwarded.retry {
-        let reservation = ShardCommand::from_bytes(&retry.reservation).map_err(|error| invalid("retry", error))?;
-        request.extensions_mut().insert(RetryTransfer { shard: ShardId(retry.shard), reservation });
-    }
-    Ok(request)
+fn decode<T: Message + Default>(forwarded: &ForwardedRequest) -> Result<T, Status> {
+    T::decode(forwarded.request.clone()).map_err(|error| invalid("request", error))
 }
 
 fn pack<T: Message>(result: Result<T, Status>, call: &Call) -> ForwardedResponse {
@@ -70,12 +57,9 @@ fn pack<T: Message>(result: Result<T, Status>, call: &Call) -> ForwardedResponse
     }
 }
 
-fn pack_unary<T: Message>(mut result: Result<Response<T>, Status>, call: &Call) -> ForwardedResponse {
-    let stored = result.as_mut().ok().and_then(|response| response.extensions_mut().remove());
-    ForwardedResponse {
-        commit_result: stored.map(|CommitResult(result)| result.into()),
-        ..pack(result.map(Response::into_inner), call)
-    }
+fn pack_recalled<T: Message>(mut answer: Recalled<T>, call: &Call) -> ForwardedResponse {
+    let commit_result = answer.as_mut().ok().and_then(|(_, result)| result.take()).map(Into::into);
+    ForwardedResponse { commit_result, ..pack(answer.map(|(response, _)| response), call) }
 }
 
 impl ForwardedRpc {
@@ -85,10 +69,13 @@ impl ForwardedRpc {
 
     /// Runs a query, and begins the commit if its result is empty. The sender's own call then gets the outcome, like any repeated
     /// commit. A result with items has to reach the sender first, which may refuse it.
-    async fn execute_last(&self, request: Request<TransactionExecuteRequest>) -> Result<ExecuteStream, Status> {
-        let coordinator = for_caller(&self.local.coordinator, &request)?;
-        let txn = self.local.own_transaction(&request.get_ref().transaction_id)?;
-        let deadline = Instant::now() + limit(&request);
+    async fn execute_last(
+        &self,
+        context: RequestContext,
+        request: TransactionExecuteRequest,
+    ) -> Result<ExecuteStream, Status> {
+        let (coordinator, txn) = (context.coordinator.clone(), self.local.own_transaction(&request.transaction_id)?);
+        let deadline = Instant::now() + context.limit();
         let mut has_items = false;
         let commit_at_end = move |response: &TransactionExecuteResponse| {
             has_items |= !response.items.is_empty();
@@ -101,7 +88,15 @@ impl ForwardedRpc {
                 });
             }
         };
-        Ok(self.local.execute(request).await?.inspect_ok(commit_at_end).boxed())
+        Ok(self.local.execute(context, request).await?.inspect_ok(commit_at_end).boxed())
+    }
+
+    /// The context of the client's request, as if it had passed this node's gate.
+    fn context(&self, forwarded: &ForwardedRequest) -> Result<RequestContext, Status> {
+        let coordinator = self.local.coordinator.for_call(&self.admit(forwarded)?);
+        let timeout = (!forwarded.timeout.is_empty()).then(|| limit_of(&forwarded.timeout));
+        let client = forwarded.client_address.parse().ok();
+        Ok(RequestContext { coordinator, timeout, client, endpoint: None, invocation: None })
     }
 
     /// The client's call, with the rights that its user has on this node. Error: the request is for another cluster.
@@ -144,37 +139,49 @@ impl ForwardService for ForwardedRpc {
 
     async fn call(&self, request: Request<ForwardedRequest>) -> Result<Response<ForwardedResponse>, Status> {
         let forwarded = request.get_ref();
-        let call = &self.admit(forwarded)?;
-        macro_rules! serve {
-            ($handler:ident) => {
-                pack_unary(Box::pin(self.local.$handler(client_request(forwarded, call)?)).await, call)
-            };
-        }
+        let context = &self.context(forwarded)?;
+        let (local, call) = (&self.local, context.coordinator.call());
         Ok(Response::new(match forwarded.method.as_str() {
-            "BeginTransaction" => serve!(begin),
-            "TransactionGet" => serve!(get),
-            "TransactionPut" => serve!(put),
-            "TransactionSetMetadata" => serve!(set_metadata),
-            "TransactionDelete" => serve!(delete),
-            "CommitTransaction" => serve!(commit),
-            "RollbackTransaction" => serve!(rollback),
-            "GetTransaction" => serve!(show),
+            "BeginTransaction" => {
+                let begin: v1::BeginTransactionRequest = decode(forwarded)?;
+                if let Some(retry) = &forwarded.retry {
+                    let reservation =
+                        ShardCommand::from_bytes(&retry.reservation).map_err(|it| invalid("retry", it))?;
+                    let transfer = RetryTransfer { shard: ShardId(retry.shard), reservation };
+                    context.coordinator.adopt_retry(TransactionId::parse(&begin.retry_of)?.handle, transfer);
+                }
+                pack_recalled(Box::pin(local.begin(context, begin, None)).await, call)
+            }
+            "TransactionGet" => pack(Box::pin(local.get(context, decode(forwarded)?)).await, call),
+            "TransactionPut" => pack(Box::pin(local.put(context, decode(forwarded)?)).await, call),
+            "TransactionSetMetadata" => pack(Box::pin(local.set_metadata(context, decode(forwarded)?)).await, call),
+            "TransactionDelete" => pack(Box::pin(local.delete(context, decode(forwarded)?)).await, call),
+            "CommitTransaction" => {
+                let v1::CommitTransactionRequest { transaction_id } = decode(forwarded)?;
+                let result = forwarded.commit_result.clone().map(Vec::from);
+                pack_recalled(local.commit(context, &transaction_id, result).await, call)
+            }
+            "RollbackTransaction" => {
+                let v1::RollbackTransactionRequest { transaction_id } = decode(forwarded)?;
+                pack_recalled(local.rollback(context, &transaction_id).await, call)
+            }
+            "GetTransaction" => pack(Box::pin(local.show(context, decode(forwarded)?)).await, call),
             _ => return Err(Status::unimplemented("unknown transaction method")),
         }))
     }
 
     async fn execute(&self, request: Request<ForwardedRequest>) -> Result<Response<Self::ExecuteStream>, Status> {
         let mut forwarded = ForwardedRequest { method: "TransactionExecute".to_owned(), ..request.into_inner() };
-        let call = self.admit(&forwarded)?;
-        let mut request = client_request(&forwarded, &call)?;
+        let mut context = self.context(&forwarded)?;
         if let Some((endpoint, invocation)) = forwarded.endpoint.take().zip(forwarded.invocation.take()) {
-            request.extensions_mut().insert(Arc::new(call_from_wire(endpoint)));
-            request.extensions_mut().insert(Arc::new(invocation_from_wire(invocation, self.media_type_of)?));
+            context.endpoint = Some(Arc::new(call_from_wire(endpoint)));
+            context.invocation = Some(Arc::new(invocation_from_wire(invocation, self.media_type_of)?));
         }
+        let (request, call) = (decode(&forwarded)?, context.coordinator.call().clone());
         let executed = if forwarded.is_last_statement {
-            Box::pin(self.execute_last(request)).await
+            Box::pin(self.execute_last(context, request)).await
         } else {
-            self.local.execute(request).await
+            self.local.execute(context, request).await
         };
         let (started, responses) = match executed {
             Ok(responses) => (Ok(()), responses),

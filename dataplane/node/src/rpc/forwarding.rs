@@ -9,18 +9,19 @@
 //! | `TransactionExecute` without a write id | `OUTCOME_UNKNOWN` if the call may have arrived |
 //! | all others | `NOT_LEADER` with that node's address, which the client may be able to reach |
 
+use super::context::RequestContext;
 use super::endpoint_wire::{self, call_to_wire, invocation_to_wire};
 use super::transaction_id::TransactionId;
-use super::transactions::{ExecuteStream, TransactionRpc, with_result};
-use super::wire::{for_caller, peer_address};
+use super::transactions::{ExecuteStream, Recalled, TransactionRpc};
 use crate::error::status;
 use crate::metrics::counters::Method;
 use crate::transport::{ForwardFailure, Forwarder};
-use futures::StreamExt;
-use phoenixmldb_access::{Call, EndpointCall};
+use futures::{StreamExt, TryFutureExt};
+use phoenixmldb_access::Call;
 use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::{ForwardedRequest, ForwardedResponse, RetryTransfer};
+use phoenixmldb_proto::local::Pending;
 use phoenixmldb_proto::v1::transaction_service_server::TransactionService;
 use phoenixmldb_proto::v1::{
     BeginTransactionRequest, BeginTransactionResponse, CommitTransactionRequest, CommitTransactionResponse,
@@ -29,15 +30,45 @@ use phoenixmldb_proto::v1::{
     TransactionExecuteRequest, TransactionGetRequest, TransactionGetResponse, TransactionPutRequest,
     TransactionPutResponse, TransactionSetMetadataRequest, TransactionSetMetadataResponse,
 };
-use phoenixmldb_types::idempotency::CommitResult;
+use phoenixmldb_types::idempotency::OnlyDocument;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{Code, Feature, MapNode, TxnHandle};
-use phoenixmldb_xquery::web::Invocation;
 use prost::Message;
-use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
 type Answer<T> = Result<Response<T>, Status>;
+
+/// A method of the service.
+#[derive(Clone, Copy)]
+pub(super) struct TransactionMethod {
+    name: &'static str,
+    /// The gate admits and audits a call by its gRPC path.
+    pub(super) path: &'static str,
+    counted_as: Method,
+}
+
+macro_rules! methods {
+    ($($constant:ident: $name:literal, $counted_as:ident;)+) => {$(
+        pub(super) const $constant: TransactionMethod = TransactionMethod {
+            name: $name,
+            path: concat!("/phoenixmldb.v1.TransactionService/", $name),
+            counted_as: Method::$counted_as,
+        };
+    )+};
+}
+
+methods! {
+    BEGIN: "BeginTransaction", Transaction;
+    GET: "TransactionGet", Get;
+    PUT: "TransactionPut", Put;
+    SET_METADATA: "TransactionSetMetadata", Put;
+    DELETE: "TransactionDelete", Delete;
+    EXECUTE: "TransactionExecute", Query;
+    COMMIT: "CommitTransaction", Commit;
+    ROLLBACK: "RollbackTransaction", Transaction;
+    SHOW: "GetTransaction", Transaction;
+    LIST: "ListTransactions", Transaction;
+}
 
 pub(crate) struct ForwardingRpc {
     local: TransactionRpc,
@@ -58,20 +89,15 @@ struct Remote {
     node: MapNode,
 }
 
-fn envelope<T: Message>(method: &str, request: &Request<T>, call: &Call) -> ForwardedRequest {
-    let timeout = request.metadata().get("grpc-timeout").and_then(|value| value.to_str().ok());
+fn envelope(context: &RequestContext, method: TransactionMethod, request: &impl Message) -> ForwardedRequest {
     ForwardedRequest {
-        context: None,
-        method: method.to_owned(),
-        request: request.get_ref().encode_to_vec().into(),
-        user: call.caller.user.clone(),
-        timeout: timeout.unwrap_or_default().to_owned(),
-        client_address: peer_address(request),
-        retry: request.extensions().get().cloned(),
-        is_last_statement: false,
-        commit_result: request.extensions().get().map(|CommitResult(result)| result.clone().into()),
-        endpoint: request.extensions().get().map(|endpoint: &Arc<EndpointCall>| call_to_wire(endpoint)),
-        invocation: None,
+        method: method.name.to_owned(),
+        request: request.encode_to_vec().into(),
+        user: context.coordinator.user().map(str::to_owned),
+        timeout: context.timeout.map(|timeout| format!("{}m", timeout.as_millis().max(1))).unwrap_or_default(),
+        client_address: context.client_address(),
+        endpoint: context.endpoint.as_deref().map(call_to_wire),
+        ..ForwardedRequest::default()
     }
 }
 
@@ -89,6 +115,21 @@ fn unpack<T: Message + Default>(response: ForwardedResponse, call: &Call) -> Res
 fn aborted(remote: &Remote) -> Status {
     let reason = format!("its coordinator {} is unreachable", remote.node.name);
     status(CoordinatorError::TransactionAborted { txn: remote.handle, reason })
+}
+
+/// Defines the calls for one document. A row names the field that has the document's content, if there is one.
+macro_rules! document_calls {
+    ($($name:ident, $method:ident: $request:ty => $response:ty $(, $content:ident)?;)+) => {$(
+        pub(super) async fn $name(&self, context: RequestContext, request: $request) -> Result<$response, Status> {
+            let Some(remote) = self.remote(&request.transaction_id) else {
+                return self.local.$name(&context, request).await;
+            };
+            // The content, and its copies in the envelope and in the send buffer.
+            $(let _reservation = self.local.counters.reserve_put_memory(3 * request.$content.len() as u64)?;)?
+            let answer = self.forward(&context, &remote, envelope(&context, $method, &request)).await;
+            Ok(answer.map_err(|_| self.redirect(&remote))??.0)
+        }
+    )+};
 }
 
 impl ForwardingRpc {
@@ -112,99 +153,76 @@ impl ForwardingRpc {
         self.local.elsewhere(remote.handle, &remote.node.name)
     }
 
-    /// The authenticated call. A request that has not passed the gate is never forwarded.
-    fn call_of<T>(&self, request: &Request<T>) -> Result<Call, Status> {
-        Ok(for_caller(&self.local.coordinator, request)?.call().clone())
-    }
-
     /// The outer error means that the coordinator did not answer.
-    async fn forward<T: Message, U: Message + Default>(
+    async fn forward<U: Message + Default>(
         &self,
+        context: &RequestContext,
         remote: &Remote,
-        method: &str,
-        request: &Request<T>,
-    ) -> Result<Answer<U>, ForwardFailure> {
-        let call = match self.call_of(request) {
-            Ok(call) => call,
-            Err(error) => return Ok(Err(error)),
-        };
-        let mut response = Box::pin(self.forwarder.call(&remote.node, envelope(method, request, &call))).await?;
-        let stored = response.commit_result.take().map(Vec::from);
-        Ok(unpack(response, &call).map(|message| with_result(message, stored)))
-    }
-
-    async fn forward_or_redirect<T: Message, U: Message + Default>(
-        &self,
-        remote: &Remote,
-        method: &str,
-        request: &Request<T>,
-    ) -> Answer<U> {
-        self.forward(remote, method, request).await.unwrap_or_else(|_| Err(self.redirect(remote)))
-    }
-
-    async fn forward_put(
-        &self,
-        remote: &Remote,
-        request: &Request<TransactionPutRequest>,
-    ) -> Answer<TransactionPutResponse> {
-        // The request, and its copies in the envelope and in the send buffer.
-        let _reservation = self.local.counters.reserve_put_memory(3 * request.get_ref().content.len() as u64)?;
-        self.forward_or_redirect(remote, "TransactionPut", request).await
+        request: ForwardedRequest,
+    ) -> Result<Recalled<U>, ForwardFailure> {
+        let mut response = Box::pin(self.forwarder.call(&remote.node, request)).await?;
+        let result = response.commit_result.take().map(Vec::from);
+        Ok(unpack(response, context.coordinator.call()).map(|message| (message, result)))
     }
 
     /// The leader to which a retry moves from this node, with what it has to know.
-    fn transfer(&self, request: &Request<BeginTransactionRequest>) -> Option<(Remote, RetryTransfer)> {
-        let BeginTransactionRequest { at_leader, retry_of, .. } = request.get_ref();
-        let invocation = request.extensions().get::<Arc<Invocation>>();
-        if !at_leader || retry_of.is_empty() || invocation.is_some_and(|it| !endpoint_wire::may_forward(it)) {
+    fn transfer(context: &RequestContext, request: &BeginTransactionRequest) -> Option<(Remote, RetryTransfer)> {
+        let may_move = context.invocation.as_deref().is_none_or(endpoint_wire::may_forward);
+        if !request.at_leader || request.retry_of.is_empty() || !may_move {
             return None;
         }
-        let handle = TransactionId::parse(retry_of).ok()?.handle;
-        let (node, transfer) = for_caller(&self.local.coordinator, request).ok()?.retry_transfer(handle)?;
-        Some((
-            Remote { handle, node },
-            RetryTransfer { shard: transfer.shard.0, reservation: transfer.reservation.to_bytes().into() },
-        ))
+        let handle = TransactionId::parse(&request.retry_of).ok()?.handle;
+        let (node, transfer) = context.coordinator.retry_transfer(handle)?;
+        let transfer = RetryTransfer { shard: transfer.shard.0, reservation: transfer.reservation.to_bytes().into() };
+        Some((Remote { handle, node }, transfer))
     }
 
-    async fn begin(&self, mut request: Request<BeginTransactionRequest>) -> Answer<BeginTransactionResponse> {
+    pub(super) async fn begin(
+        &self,
+        context: RequestContext,
+        mut request: BeginTransactionRequest,
+        only_document: Option<OnlyDocument>,
+    ) -> Recalled<BeginTransactionResponse> {
         // A node of release 0.6.0 would default to snapshot isolation.
-        if request.get_ref().isolation == i32::from(Isolation::Unspecified) {
-            request.get_mut().set_isolation(Isolation::Serializable);
+        if request.isolation == i32::from(Isolation::Unspecified) {
+            request.set_isolation(Isolation::Serializable);
         }
-        if let Some((leader, transfer)) = self.transfer(&request) {
-            request.extensions_mut().insert(transfer);
-            if let Ok(Ok(begun)) = self.forward(&leader, "BeginTransaction", &request).await {
+        if let Some((leader, transfer)) = Self::transfer(&context, &request) {
+            let begin = ForwardedRequest { retry: Some(transfer), ..envelope(&context, BEGIN, &request) };
+            if let Ok(Ok(begun)) = self.forward(&context, &leader, begin).await {
                 self.local.coordinator.forget_retry(leader.handle);
                 return Ok(begun);
             }
-        } else if let Some(remote) = self.remote(&request.get_ref().retry_of)
-            && let Ok(Ok(begun)) = self.forward(&remote, "BeginTransaction", &request).await
+        } else if let Some(remote) = self.remote(&request.retry_of)
+            && let Ok(Ok(begun)) = self.forward(&context, &remote, envelope(&context, BEGIN, &request)).await
         {
             return Ok(begun);
         }
-        self.local.begin(request).await
+        self.local.begin(&context, request, only_document.as_ref()).await
     }
 
-    pub(super) async fn execute_before(
+    document_calls! {
+        get, GET: TransactionGetRequest => TransactionGetResponse;
+        put, PUT: TransactionPutRequest => TransactionPutResponse, content;
+        set_metadata, SET_METADATA: TransactionSetMetadataRequest => TransactionSetMetadataResponse;
+        delete, DELETE: TransactionDeleteRequest => TransactionDeleteResponse;
+    }
+
+    pub(super) async fn execute(
         &self,
-        request: Request<TransactionExecuteRequest>,
+        context: RequestContext,
+        request: TransactionExecuteRequest,
         after: AfterQuery,
-    ) -> Answer<ExecuteStream> {
-        // Counts the time until the stream starts. The rest depends on how fast the client reads.
-        self.local.counters.observe(Method::Query, Box::pin(self.execute(request, after))).await
-    }
-
-    async fn execute(&self, request: Request<TransactionExecuteRequest>, after: AfterQuery) -> Answer<ExecuteStream> {
-        let Some(remote) = self.remote(&request.get_ref().transaction_id) else {
-            return self.local.execute(request).await.map(Response::new);
+    ) -> Result<ExecuteStream, Status> {
+        let Some(remote) = self.remote(&request.transaction_id) else {
+            return self.local.execute(context, request).await;
         };
-        if request.get_ref().read_only && self.coordinator().require(Feature::ReadOnlyStatements).is_err() {
-            Box::pin(self.local.reject_update(&request)).await?;
+        if request.read_only && self.coordinator().require(Feature::ReadOnlyStatements).is_err() {
+            Box::pin(self.local.reject_update(&context, request.clone())).await?;
         }
-        let call = self.call_of(&request)?;
+        let call = context.coordinator.call().clone();
         let redirect = self.redirect(&remote);
-        let is_repeatable = request.get_ref().write_id.is_some() || planted::on(Bug::ForwardedUpdateIsRepeatable);
+        let is_repeatable = request.write_id.is_some() || planted::on(Bug::ForwardedUpdateIsRepeatable);
         let name = remote.node.name.clone();
         let failed = move |failure: ForwardFailure| match failure {
             ForwardFailure::Lost(reason) if !is_repeatable => {
@@ -214,21 +232,27 @@ impl ForwardingRpc {
             ForwardFailure::Lost(_) | ForwardFailure::Unreachable => redirect.clone(),
         };
         let is_last_statement = after == AfterQuery::Commit;
-        let invocation = request.extensions().get().map(|invocation: &Arc<Invocation>| invocation_to_wire(invocation));
-        let envelope =
-            ForwardedRequest { is_last_statement, invocation, ..envelope("TransactionExecute", &request, &call) };
+        let invocation = context.invocation.as_deref().map(invocation_to_wire);
+        let envelope = ForwardedRequest { is_last_statement, invocation, ..envelope(&context, EXECUTE, &request) };
         let mut responses = self.forwarder.execute(&remote.node, envelope).await.map_err(&failed)?;
         // The first message says whether the query has started, so that a rejection is not reported in the stream.
         let started = responses.next().await.unwrap_or_else(|| Err(ForwardFailure::Lost("no response".to_owned())));
         unpack::<()>(started.map_err(&failed)?, &call)?;
-        Ok(Response::new(responses.map(move |response| unpack(response.map_err(&failed)?, &call)).boxed()))
+        Ok(responses.map(move |response| unpack(response.map_err(&failed)?, &call)).boxed())
     }
 
-    async fn commit(&self, request: Request<CommitTransactionRequest>) -> Answer<CommitTransactionResponse> {
-        let Some(remote) = self.remote(&request.get_ref().transaction_id) else {
-            return self.local.commit(request).await;
+    pub(super) async fn commit(
+        &self,
+        context: RequestContext,
+        transaction_id: String,
+        result: Option<Vec<u8>>,
+    ) -> Recalled<CommitTransactionResponse> {
+        let Some(remote) = self.remote(&transaction_id) else {
+            return self.local.commit(&context, &transaction_id, result).await;
         };
-        let unsettled = match self.forward(&remote, "CommitTransaction", &request).await {
+        let request = CommitTransactionRequest { transaction_id };
+        let commit = ForwardedRequest { commit_result: result.map(Into::into), ..envelope(&context, COMMIT, &request) };
+        let unsettled = match self.forward(&context, &remote, commit).await {
             Ok(answer) => return answer,
             Err(_) if planted::on(Bug::ForwardedCommitUnsettled) => return Err(aborted(&remote)),
             Err(ForwardFailure::Unreachable) => self.redirect(&remote),
@@ -237,26 +261,50 @@ impl ForwardingRpc {
                 status(CoordinatorError::TransactionUnknown { txn: remote.handle, reason })
             }
         };
-        let settle =
-            request.map(|commit| GetTransactionRequest { transaction_id: commit.transaction_id, settle: true });
-        match self.local.show(settle).await.ok().and_then(|settled| settled.into_inner().transaction) {
-            Some(info) if info.state == "committed" => Ok(Response::new(CommitTransactionResponse {
-                commit_timestamp: info.commit_timestamp,
-                shards: info.shards.len() as u32,
-                ..CommitTransactionResponse::default()
-            })),
+        let settle = GetTransactionRequest { transaction_id: request.transaction_id, settle: true };
+        match self.local.show(&context, settle).await.ok().and_then(|settled| settled.transaction) {
+            Some(info) if info.state == "committed" => {
+                let (commit_timestamp, shards) = (info.commit_timestamp, info.shards.len() as u32);
+                Ok((CommitTransactionResponse { commit_timestamp, shards, ..Default::default() }, None))
+            }
             Some(info) if info.state == "aborted" => Err(aborted(&remote)),
             Some(_) | None => Err(unsettled),
         }
     }
 
-    async fn show(&self, request: Request<GetTransactionRequest>) -> Answer<GetTransactionResponse> {
-        if let Some(remote) = self.remote(&request.get_ref().transaction_id)
-            && let Ok(answer) = self.forward(&remote, "GetTransaction", &request).await
+    pub(super) async fn rollback(&self, context: RequestContext, id: String) -> Recalled<RollbackTransactionResponse> {
+        let Some(remote) = self.remote(&id) else { return self.local.rollback(&context, &id).await };
+        let rollback = envelope(&context, ROLLBACK, &RollbackTransactionRequest { transaction_id: id });
+        self.forward(&context, &remote, rollback).await.map_err(|_| self.redirect(&remote))?
+    }
+
+    pub(super) async fn show(
+        &self,
+        context: RequestContext,
+        request: GetTransactionRequest,
+    ) -> Result<GetTransactionResponse, Status> {
+        if let Some(remote) = self.remote(&request.transaction_id)
+            && let Ok(answer) = self.forward(&context, &remote, envelope(&context, SHOW, &request)).await
         {
-            return answer;
+            return Ok(answer?.0);
         }
-        self.local.show(request).await
+        self.local.show(&context, request).await
+    }
+
+    /// Counts a call and its time. That of a query ends when its stream starts, because the rest depends on the reader.
+    pub(super) async fn count<T>(&self, method: TransactionMethod, work: Pending<'_, Result<T, Status>>) -> Answer<T> {
+        self.local.counters.observe(method.counted_as, work.map_ok(Response::new)).await
+    }
+
+    /// Serves a call on the client port.
+    async fn serve<T: Send, U, F: Future<Output = Result<U, Status>> + Send>(
+        &self,
+        method: TransactionMethod,
+        request: Request<T>,
+        work: impl FnOnce(RequestContext, T) -> F + Send,
+    ) -> Answer<U> {
+        let context = RequestContext::of(self.coordinator(), &request);
+        self.count(method, Box::pin(async { work(context?, request.into_inner()).await })).await
     }
 }
 
@@ -265,84 +313,56 @@ impl TransactionService for ForwardingRpc {
     type TransactionExecuteStream = ExecuteStream;
 
     async fn begin_transaction(&self, request: Request<BeginTransactionRequest>) -> Answer<BeginTransactionResponse> {
-        self.local.counters.observe(Method::Transaction, self.begin(request)).await
+        self.serve(BEGIN, request, |context, begin| self.begin(context, begin, None).map_ok(|it| it.0)).await
     }
 
     async fn transaction_get(&self, request: Request<TransactionGetRequest>) -> Answer<TransactionGetResponse> {
-        let answer = async {
-            match self.remote(&request.get_ref().transaction_id) {
-                Some(remote) => self.forward_or_redirect(&remote, "TransactionGet", &request).await,
-                None => self.local.get(request).await,
-            }
-        };
-        self.local.counters.observe(Method::Get, answer).await
+        self.serve(GET, request, |context, get| self.get(context, get)).await
     }
 
     async fn transaction_put(&self, request: Request<TransactionPutRequest>) -> Answer<TransactionPutResponse> {
-        let answer = async {
-            match self.remote(&request.get_ref().transaction_id) {
-                Some(remote) => self.forward_put(&remote, &request).await,
-                None => self.local.put(request).await,
-            }
-        };
-        self.local.counters.observe(Method::Put, answer).await
+        self.serve(PUT, request, |context, put| self.put(context, put)).await
     }
 
     async fn transaction_set_metadata(
         &self,
         request: Request<TransactionSetMetadataRequest>,
     ) -> Answer<TransactionSetMetadataResponse> {
-        let answer = async {
-            match self.remote(&request.get_ref().transaction_id) {
-                Some(remote) => self.forward_or_redirect(&remote, "TransactionSetMetadata", &request).await,
-                None => self.local.set_metadata(request).await,
-            }
-        };
-        self.local.counters.observe(Method::Put, answer).await
+        self.serve(SET_METADATA, request, |context, set| self.set_metadata(context, set)).await
     }
 
     async fn transaction_delete(
         &self,
         request: Request<TransactionDeleteRequest>,
     ) -> Answer<TransactionDeleteResponse> {
-        let answer = async {
-            match self.remote(&request.get_ref().transaction_id) {
-                Some(remote) => self.forward_or_redirect(&remote, "TransactionDelete", &request).await,
-                None => self.local.delete(request).await,
-            }
-        };
-        self.local.counters.observe(Method::Delete, answer).await
-    }
-
-    async fn rollback_transaction(
-        &self,
-        request: Request<RollbackTransactionRequest>,
-    ) -> Answer<RollbackTransactionResponse> {
-        let answer = async {
-            match self.remote(&request.get_ref().transaction_id) {
-                Some(remote) => self.forward_or_redirect(&remote, "RollbackTransaction", &request).await,
-                None => self.local.rollback(request).await,
-            }
-        };
-        self.local.counters.observe(Method::Transaction, answer).await
+        self.serve(DELETE, request, |context, delete| self.delete(context, delete)).await
     }
 
     async fn transaction_execute(&self, request: Request<TransactionExecuteRequest>) -> Answer<ExecuteStream> {
-        self.execute_before(request, AfterQuery::Anything).await
+        self.serve(EXECUTE, request, |context, query| self.execute(context, query, AfterQuery::Anything)).await
     }
 
     async fn commit_transaction(
         &self,
         request: Request<CommitTransactionRequest>,
     ) -> Answer<CommitTransactionResponse> {
-        self.local.counters.observe(Method::Commit, self.commit(request)).await
+        let request = request.map(|commit| commit.transaction_id);
+        self.serve(COMMIT, request, |context, id| self.commit(context, id, None).map_ok(|it| it.0)).await
+    }
+
+    async fn rollback_transaction(
+        &self,
+        request: Request<RollbackTransactionRequest>,
+    ) -> Answer<RollbackTransactionResponse> {
+        let request = request.map(|rollback| rollback.transaction_id);
+        self.serve(ROLLBACK, request, |context, id| self.rollback(context, id).map_ok(|it| it.0)).await
     }
 
     async fn get_transaction(&self, request: Request<GetTransactionRequest>) -> Answer<GetTransactionResponse> {
-        self.local.counters.observe(Method::Transaction, self.show(request)).await
+        self.serve(SHOW, request, |context, show| self.show(context, show)).await
     }
 
     async fn list_transactions(&self, request: Request<ListTransactionsRequest>) -> Answer<ListTransactionsResponse> {
-        self.local.counters.observe(Method::Transaction, self.local.list(request)).await
+        self.serve(LIST, request, |context, list| self.local.list(context, list.stuck)).await
     }
 }

@@ -1,7 +1,7 @@
 //! `IndexService`. The control plane keeps the list of indexes, and the leaders of the shards build them.
 
 use super::containers::call_id;
-use super::wire::for_caller;
+use super::context::for_caller;
 use crate::error::status;
 use crate::metrics::counters::{Method, NodeCounters};
 use futures::future::join_all;

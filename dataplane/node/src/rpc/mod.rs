@@ -31,6 +31,7 @@ mod admission;
 mod attempt;
 mod changes;
 mod containers;
+mod context;
 mod deletions;
 mod describe;
 mod document_batches;

@@ -1,13 +1,15 @@
 //! `QueryService`. Results arrive as a stream, with the summary in the last message. Operators list and end the running
 //! queries of all nodes.
 
+use super::context::{RequestContext, for_caller};
 use super::describe::describe;
 use super::query_limits::QueryLimits;
 use super::query_statistics;
-use super::wire::{consistency_from_wire, for_caller, invalid, note_query, peer_address, read_info};
+use super::wire::{consistency_from_wire, invalid, read_info};
 use crate::error::status;
 use crate::metrics::counters::{Method, NodeCounters};
 use futures::{Stream, StreamExt};
+use phoenixmldb_access::Call;
 use phoenixmldb_coordinator::limits::{ENDPOINT_VARIABLES_BYTES_MAX, VARIABLES_BYTES_MAX};
 use phoenixmldb_coordinator::{
     BulkLimits, BulkProgress, BulkRequest, BulkState, Coordinator, CoordinatorError, Hint, QueryRequest, ResultPart,
@@ -62,12 +64,10 @@ impl QueryRpc {
     async fn start(&self, request: Request<ExecuteRequest>) -> Result<<Self as QueryService>::ExecuteStream, Status> {
         let begun = tokio::time::Instant::now();
         let limits = self.limits;
-        let limit = limits.time_for(&request);
-        let peer_address = peer_address(&request);
-        note_query(&request, &request.get_ref().query);
-        let coordinator = for_caller(&self.coordinator, &request)?;
-        let invocation = request.extensions().get().cloned();
-        let endpoint = request.extensions().get().cloned();
+        request.extensions().get::<Call>().inspect(|call| call.note_query(&request.get_ref().query));
+        let context = RequestContext::of(&self.coordinator, &request)?;
+        let (limit, peer_address) = (limits.time_for(context.timeout), context.client_address());
+        let RequestContext { coordinator, endpoint, invocation, .. } = context;
         let ExecuteRequest { query, variables, options, accepts_packed: is_packed, profile } = request.into_inner();
         let query = query_from_wire(query, variables, options, invocation, self.clock.wall_ms())?;
         let query = limits.apply(QueryRequest { peer_address, endpoint, profile, ..query });
@@ -379,10 +379,10 @@ impl QueryService for QueryRpc {
     }
 
     async fn kill_query(&self, request: Request<KillQueryRequest>) -> Result<Response<KillQueryResponse>, Status> {
-        let (limit, by) = (limit(&request), peer_address(&request));
-        let KillQueryRequest { id } = request.into_inner();
         let killed = async {
-            self.coordinator.kill_query(&id, limit).await.map_err(status)?;
+            let context = RequestContext::of(&self.coordinator, &request)?;
+            let (id, by) = (&request.get_ref().id, context.client_address());
+            self.coordinator.kill_query(id, context.limit()).await.map_err(status)?;
             tracing::info!(id, by, "query killed by an operator");
             Ok(Response::new(KillQueryResponse {}))
         };
@@ -394,8 +394,8 @@ impl QueryService for QueryRpc {
         request: Request<PrepareBulkUpdateRequest>,
     ) -> Result<Response<PrepareBulkUpdateResponse>, Status> {
         let prepared = async {
-            let limit = self.limits.time_for(&request);
-            let coordinator = for_caller(&self.coordinator, &request)?;
+            let RequestContext { coordinator, timeout, .. } = RequestContext::of(&self.coordinator, &request)?;
+            let limit = self.limits.time_for(timeout);
             let update = bulk_request_from_wire(request.into_inner().update, self.clock.wall_ms())?;
             coordinator.call().note_query(&update.query.text);
             let prepared = coordinator.prepare_bulk_update(update, limit).await.map_err(status)?;
@@ -410,18 +410,17 @@ impl QueryService for QueryRpc {
         request: Request<RunBulkUpdateRequest>,
     ) -> Result<Response<Self::RunBulkUpdateStream>, Status> {
         let started = async {
+            let context = RequestContext::of(&self.coordinator, &request)?;
             let limits = BulkLimits {
                 batch_documents: request.get_ref().batch_size,
-                batch: self.limits.time_for(&request),
+                batch: self.limits.time_for(context.timeout),
                 selection: self.limits.time_for_selection(),
             };
-            let coordinator = for_caller(&self.coordinator, &request)?;
-            let peer_address = peer_address(&request);
             let RunBulkUpdateRequest { update, token, .. } = request.into_inner();
             let mut update = bulk_request_from_wire(update, self.clock.wall_ms())?;
-            update.query.peer_address = peer_address;
-            coordinator.call().note_query(&update.query.text);
-            let messages = coordinator.run_bulk_update(update, token, limits).await.map_err(status)?;
+            update.query.peer_address = context.client_address();
+            context.coordinator.call().note_query(&update.query.text);
+            let messages = context.coordinator.run_bulk_update(update, token, limits).await.map_err(status)?;
             let messages = ReceiverStream::new(messages).map(|message| message.map(progress_to_wire).map_err(status));
             Ok(Response::new(messages.boxed()))
         };

@@ -2,10 +2,9 @@
 
 use crate::error::{public_error, status};
 use phoenixmldb_coordinator::{CoordinatorError, QueryRequest};
-use phoenixmldb_proto::deadline::limit;
-use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_MAX;
+use phoenixmldb_types::limits::{REQUEST_DEADLINE_MS_DEFAULT, REQUEST_DEADLINE_MS_MAX};
 use std::time::Duration;
-use tonic::{Request, Status};
+use tonic::Status;
 
 /// Limits for the queries that a node coordinates.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -18,13 +17,9 @@ pub struct QueryLimits {
 }
 
 impl QueryLimits {
-    /// How long the query of this request can run.
-    pub(super) fn time_for<T>(self, request: &Request<T>) -> Duration {
-        match self.timeout {
-            Some(timeout) if request.metadata().contains_key("grpc-timeout") => timeout.min(limit(request)),
-            Some(timeout) => timeout,
-            None => limit(request),
-        }
+    /// How long a query can run whose caller has asked for this timeout.
+    pub(super) fn time_for(self, asked: Option<Duration>) -> Duration {
+        self.timeout.into_iter().chain(asked).min().unwrap_or(Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT))
     }
 
     /// How long a bulk update can take to select its documents. The caller's deadline is for a single batch.
@@ -55,12 +50,11 @@ mod tests {
     #[test]
     fn the_shorter_of_timeout_and_deadline_applies() {
         let limits = QueryLimits { timeout: Some(Duration::from_secs(60)), max_results: None };
-        let mut request = Request::new(());
-        assert_eq!(limits.time_for(&request), Duration::from_secs(60));
+        assert_eq!(limits.time_for(None), Duration::from_secs(60));
         for (deadline_s, expected_s) in [(5, 5), (90, 60)] {
-            request.set_timeout(Duration::from_secs(deadline_s));
-            assert_eq!(limits.time_for(&request), Duration::from_secs(expected_s));
-            assert_eq!(QueryLimits::default().time_for(&request), Duration::from_secs(deadline_s));
+            let asked = Some(Duration::from_secs(deadline_s));
+            assert_eq!(limits.time_for(asked), Duration::from_secs(expected_s));
+            assert_eq!(QueryLimits::default().time_for(asked), Duration::from_secs(deadline_s));
         }
     }
 

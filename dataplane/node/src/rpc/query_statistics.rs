@@ -1,6 +1,7 @@
 //! `ListQueryStatistics`: ranks the query shapes and the contended documents of all nodes.
 
-use super::wire::{for_caller, invalid};
+use super::context::for_caller;
+use super::wire::invalid;
 use crate::error::status;
 use crate::limits::{STATISTICS_ROWS_DEFAULT, STATISTICS_ROWS_MAX};
 use phoenixmldb_coordinator::Coordinator;

@@ -1,8 +1,9 @@
 //! `RestoreService` on the client port: lists and restores versions, and stages a backup for the new replicas of this node.
 
 use super::changes::version_to_wire;
+use super::context::{for_caller, note_document};
 use super::documents::{dates_from_wire, new_document_from_wire, results_to_wire};
-use super::wire::{consistency_from_wire, for_caller, invalid, media_type_from_wire, note_document};
+use super::wire::{consistency_from_wire, invalid, media_type_from_wire};
 use crate::error::status;
 use crate::limits::{DIRECTORY_REPAIR_PAGE_MS_MAX, UPLOAD_SILENCE_MS_MAX};
 use crate::metrics::counters::{Method, NodeCounters};

@@ -1,7 +1,8 @@
 //! `RuleService`: the schemas and default namespaces of containers.
 
 use super::containers::{call_id, container_to_wire, create_with_indexes, rules_to_wire};
-use super::wire::{for_caller, invalid};
+use super::context::for_caller;
+use super::wire::invalid;
 use crate::error::status;
 use crate::metrics::counters::{Method, NodeCounters};
 use phoenixmldb_coordinator::{Coordinator, DocumentReport, RulesChange};

@@ -3,7 +3,7 @@
 //! It owns the attempts. After a conflict, the next one queues for the contended documents, at their leader if that saves round
 //! trips. After a failure of another node, it finds out whether the transaction has committed.
 
-use super::attempt::{Attempt, Plan};
+use super::attempt::{Attempt, Calls, Plan};
 use super::forwarding::ForwardingRpc;
 use phoenixmldb_coordinator::ConflictBackoff;
 use phoenixmldb_proto::local::{Caller, Committed, Pending, Script, Transactions};
@@ -18,7 +18,8 @@ impl Transactions for ForwardingRpc {
     fn run(self: Arc<Self>, caller: Arc<dyn Caller>, script: Script) -> Pending<'static, Result<Committed, Problem>> {
         Box::pin(async move {
             let deadline = Instant::now() + script.timeout;
-            let mut attempt = Attempt { rpc: &self, caller, script: &script, plan: Plan::AllSteps, deadline };
+            let calls = Calls { rpc: self, caller, timeout: script.timeout, deadline };
+            let mut attempt = Attempt { calls, script: &script, plan: Plan::AllSteps };
             let mut begin = BeginTransactionRequest {
                 isolation: script.isolation.into(),
                 timeout_ms: u64::try_from(script.timeout.as_millis()).ok(),

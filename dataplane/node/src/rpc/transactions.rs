@@ -3,12 +3,13 @@
 //! The node that began a transaction keeps it, and the transaction's id names that node after an `@`. `forwarding.rs`
 //! takes calls there.
 
+use super::context::RequestContext;
 use super::query::{query_from_wire, result_to_wire};
 use super::query_limits::QueryLimits;
 use super::transaction_id::{TransactionId, id_for};
 use super::wire::{
-    document_text, document_to_wire, for_caller, format_from_wire, invalid, metadata_from_wire, metadata_to_wire,
-    note_document, note_query, peer_address, read_info, session_stamp,
+    document_text, document_to_wire, format_from_wire, invalid, metadata_from_wire, metadata_to_wire, read_info,
+    session_stamp,
 };
 use crate::error::{public_error, status};
 use crate::metrics::counters::NodeCounters;
@@ -17,28 +18,26 @@ use futures::stream::BoxStream;
 use phoenixmldb_access::Permission;
 use phoenixmldb_coordinator::{
     BeginRequest, Begun, CommitAnswer, Committed, Coordinator, CoordinatorError, DeleteRequest, Isolation,
-    MetadataRequest, OpenTransaction, PutRequest, QueryRequest, RequestIdentity, Retry, RetryTransfer,
-    TransactionOutcome,
+    MetadataRequest, OpenTransaction, PutRequest, QueryRequest, RequestIdentity, Retry, TransactionOutcome,
 };
-use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::{
-    self, BeginTransactionRequest, BeginTransactionResponse, CommitTransactionRequest, CommitTransactionResponse,
-    ExecuteResponse, GetTransactionRequest, GetTransactionResponse, ListTransactionsRequest, ListTransactionsResponse,
-    RollbackTransactionRequest, RollbackTransactionResponse, TransactionDeleteRequest, TransactionDeleteResponse,
-    TransactionExecuteRequest, TransactionExecuteResponse, TransactionGetRequest, TransactionGetResponse,
-    TransactionInfo, TransactionPutRequest, TransactionPutResponse, TransactionSetMetadataRequest,
-    TransactionSetMetadataResponse,
+    self, BeginTransactionRequest, BeginTransactionResponse, CommitTransactionResponse, ExecuteResponse,
+    GetTransactionRequest, GetTransactionResponse, ListTransactionsResponse, RollbackTransactionResponse,
+    TransactionDeleteRequest, TransactionDeleteResponse, TransactionExecuteRequest, TransactionExecuteResponse,
+    TransactionGetRequest, TransactionGetResponse, TransactionInfo, TransactionPutRequest, TransactionPutResponse,
+    TransactionSetMetadataRequest, TransactionSetMetadataResponse,
 };
 use phoenixmldb_protocol::transport::Unfinished;
+use phoenixmldb_shard::stored_result;
 use phoenixmldb_shard::txn::TxnStatus;
 use phoenixmldb_types::clock::Clock;
-use phoenixmldb_types::idempotency::CommitResult;
+use phoenixmldb_types::idempotency::OnlyDocument;
 use phoenixmldb_types::{Access, NodeName, ShardId, Timestamp, TxnHandle};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status};
+use tonic::Status;
 
 /// How long a transaction may stay open if its client does not say.
 const TIMEOUT_DEFAULT: Duration =
@@ -67,13 +66,11 @@ fn commit_to_wire(commit: &Committed, replayed: bool) -> CommitTransactionRespon
     }
 }
 
-/// A response, with the result that an earlier commit has stored.
-pub(super) fn with_result<T>(message: T, stored: Option<Vec<u8>>) -> Response<T> {
-    let mut response = Response::new(message);
-    if let Some(result) = stored {
-        response.extensions_mut().insert(CommitResult(phoenixmldb_shard::stored_result::content(&result).to_vec()));
-    }
-    response
+/// A response, and the result that an earlier commit with the same write id has stored. Only the runner reads that.
+pub(super) type Recalled<T> = Result<(T, Option<Vec<u8>>), Status>;
+
+fn result_of(commit: &Committed) -> Vec<u8> {
+    stored_result::content(&commit.result).to_vec()
 }
 
 impl TransactionRpc {
@@ -145,10 +142,11 @@ impl TransactionRpc {
 
     pub(super) async fn begin(
         &self,
-        request: Request<BeginTransactionRequest>,
-    ) -> Result<Response<BeginTransactionResponse>, Status> {
-        let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
-        let (_, mut extensions, request) = request.into_parts();
+        context: &RequestContext,
+        request: BeginTransactionRequest,
+        only_document: Option<&OnlyDocument>,
+    ) -> Recalled<BeginTransactionResponse> {
+        let (limit, coordinator) = (context.limit(), &context.coordinator);
         let isolation = match v1::Isolation::try_from(request.isolation) {
             Ok(v1::Isolation::Snapshot) => Isolation::Snapshot,
             Ok(v1::Isolation::Unspecified | v1::Isolation::Serializable) => Isolation::Serializable,
@@ -169,36 +167,32 @@ impl TransactionRpc {
                     .handle,
             ),
         };
-        if let (Retry::Of(failed), Some(transfer)) = (retry, extensions.remove::<RetryTransfer>()) {
-            coordinator.adopt_retry(failed, transfer);
-        }
         let begun = match session_stamp(request.write_id)? {
             Some(stamp) => {
-                let identity =
-                    RequestIdentity { stamp, digest: &request.request_digest, only_document: extensions.get() };
+                let identity = RequestIdentity { stamp, digest: &request.request_digest, only_document };
                 coordinator.begin_once(begin, retry, identity, limit).await
             }
             None => coordinator.begin_attempt(begin, retry, limit).await.map(Begun::Open),
         };
         Ok(match begun.map_err(status)? {
-            Begun::Open(open) => Response::new(BeginTransactionResponse {
-                transaction: Some(self.open_info(&open, &coordinator)),
-                earlier_commit: None,
-            }),
+            Begun::Open(open) => {
+                let transaction = Some(self.open_info(&open, coordinator));
+                (BeginTransactionResponse { transaction, earlier_commit: None }, None)
+            }
             Begun::AlreadyCommitted(commit) => {
                 let earlier_commit = Some(commit_to_wire(&commit, true));
-                with_result(BeginTransactionResponse { transaction: None, earlier_commit }, Some(commit.result))
+                (BeginTransactionResponse { transaction: None, earlier_commit }, Some(result_of(&commit)))
             }
         })
     }
 
     pub(super) async fn get(
         &self,
-        request: Request<TransactionGetRequest>,
-    ) -> Result<Response<TransactionGetResponse>, Status> {
-        note_document(&request, |asked| (&asked.container, &asked.name));
-        let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
-        let request = request.into_inner();
+        context: &RequestContext,
+        request: TransactionGetRequest,
+    ) -> Result<TransactionGetResponse, Status> {
+        let (limit, coordinator) = (context.limit(), &context.coordinator);
+        coordinator.call().note_document(&request.container, &request.name);
         let txn = self.own_transaction(&request.transaction_id)?;
         if request.for_update {
             coordinator.lock_in(txn, &request.container, &request.name, limit).await.map_err(status)?;
@@ -213,23 +207,23 @@ impl TransactionRpc {
         let wanted = format_from_wire(request.format)?;
         let (text, format) =
             content.map(|content| document_text(&content, &name, wanted)).transpose()?.unwrap_or_default();
-        Ok(Response::new(TransactionGetResponse {
+        Ok(TransactionGetResponse {
             for_update: request.for_update,
             document: Some(document_to_wire(info)),
             content: text.into(),
             format: format.into(),
             read: Some(read_info(&answer.served, self.clock.wall_ms())),
             metadata,
-        }))
+        })
     }
 
     pub(super) async fn put(
         &self,
-        request: Request<TransactionPutRequest>,
-    ) -> Result<Response<TransactionPutResponse>, Status> {
-        note_document(&request, |asked| (&asked.container, &asked.name));
-        let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
-        let request = request.into_inner();
+        context: &RequestContext,
+        request: TransactionPutRequest,
+    ) -> Result<TransactionPutResponse, Status> {
+        let (limit, coordinator) = (context.limit(), &context.coordinator);
+        coordinator.call().note_document(&request.container, &request.name);
         let txn = self.own_transaction(&request.transaction_id)?;
         let _reservation = self.counters.reserve_put(request.content.len())?;
         let put = PutRequest {
@@ -244,16 +238,16 @@ impl TransactionRpc {
             metadata: request.metadata.map(metadata_from_wire).transpose()?,
         };
         let info = coordinator.put_in(txn, put, limit).await.map_err(status)?;
-        Ok(Response::new(TransactionPutResponse { document: Some(document_to_wire(info)) }))
+        Ok(TransactionPutResponse { document: Some(document_to_wire(info)) })
     }
 
     pub(super) async fn set_metadata(
         &self,
-        request: Request<TransactionSetMetadataRequest>,
-    ) -> Result<Response<TransactionSetMetadataResponse>, Status> {
-        note_document(&request, |asked| (&asked.container, &asked.name));
-        let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
-        let request = request.into_inner();
+        context: &RequestContext,
+        request: TransactionSetMetadataRequest,
+    ) -> Result<TransactionSetMetadataResponse, Status> {
+        let (limit, coordinator) = (context.limit(), &context.coordinator);
+        coordinator.call().note_document(&request.container, &request.name);
         let txn = self.own_transaction(&request.transaction_id)?;
         let change = MetadataRequest {
             container: &request.container,
@@ -265,16 +259,16 @@ impl TransactionRpc {
         };
         let metadata = coordinator.set_metadata_in(txn, change, limit).await.map_err(status)?;
         let metadata = Some(v1::Metadata { values: metadata.shown() });
-        Ok(Response::new(TransactionSetMetadataResponse { metadata }))
+        Ok(TransactionSetMetadataResponse { metadata })
     }
 
     pub(super) async fn delete(
         &self,
-        request: Request<TransactionDeleteRequest>,
-    ) -> Result<Response<TransactionDeleteResponse>, Status> {
-        note_document(&request, |asked| (&asked.container, &asked.name));
-        let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
-        let request = request.into_inner();
+        context: &RequestContext,
+        request: TransactionDeleteRequest,
+    ) -> Result<TransactionDeleteResponse, Status> {
+        let (limit, coordinator) = (context.limit(), &context.coordinator);
+        coordinator.call().note_document(&request.container, &request.name);
         let txn = self.own_transaction(&request.transaction_id)?;
         let delete = DeleteRequest {
             container: &request.container,
@@ -284,18 +278,18 @@ impl TransactionRpc {
             stamp: session_stamp(request.write_id)?,
         };
         let deleted = coordinator.delete_in(txn, delete, limit).await;
-        Ok(Response::new(TransactionDeleteResponse { deleted: deleted.map_err(status)? }))
+        Ok(TransactionDeleteResponse { deleted: deleted.map_err(status)? })
     }
 
-    pub(super) async fn execute(&self, request: Request<TransactionExecuteRequest>) -> Result<ExecuteStream, Status> {
+    pub(super) async fn execute(
+        &self,
+        context: RequestContext,
+        request: TransactionExecuteRequest,
+    ) -> Result<ExecuteStream, Status> {
         let limits = self.limits;
-        let limit = limits.time_for(&request);
-        let peer_address = peer_address(&request);
-        note_query(&request, &request.get_ref().query);
-        let coordinator = for_caller(&self.coordinator, &request)?;
-        let invocation = request.extensions().get().cloned();
-        let endpoint = request.extensions().get().cloned();
-        let request = request.into_inner();
+        let (limit, peer_address) = (limits.time_for(context.timeout), context.client_address());
+        let RequestContext { coordinator, endpoint, invocation, .. } = context;
+        coordinator.call().note_query(&request.query);
         let txn = self.own_transaction(&request.transaction_id)?;
         let stamp = session_stamp(request.write_id)?;
         let query =
@@ -314,51 +308,49 @@ impl TransactionRpc {
     }
 
     /// Fails for an updating query, in place of a coordinator that would ignore `read_only`.
-    pub(super) async fn reject_update(&self, request: &Request<TransactionExecuteRequest>) -> Result<(), Status> {
-        let coordinator = for_caller(&self.coordinator, request)?;
-        let TransactionExecuteRequest { query, variables, options, .. } = request.get_ref().clone();
+    pub(super) async fn reject_update(
+        &self,
+        context: &RequestContext,
+        request: TransactionExecuteRequest,
+    ) -> Result<(), Status> {
+        let TransactionExecuteRequest { query, variables, options, .. } = request;
         let query = query_from_wire(query, variables, options, None, self.clock.wall_ms())?;
-        match coordinator.explain(query).await.map_err(status)?.is_updating {
+        match context.coordinator.explain(query).await.map_err(status)?.is_updating {
             true => Err(status(CoordinatorError::UpdateInRead)),
             false => Ok(()),
         }
     }
 
+    /// The commit stores `result` under the write id of the transaction.
     pub(super) async fn commit(
         &self,
-        mut request: Request<CommitTransactionRequest>,
-    ) -> Result<Response<CommitTransactionResponse>, Status> {
-        let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
-        let txn = self.own_transaction(&request.get_ref().transaction_id)?;
-        if let Some(CommitResult(result)) = request.extensions_mut().remove() {
+        context: &RequestContext,
+        id: &str,
+        result: Option<Vec<u8>>,
+    ) -> Recalled<CommitTransactionResponse> {
+        let (limit, coordinator, txn) = (context.limit(), &context.coordinator, self.own_transaction(id)?);
+        if let Some(result) = result {
             coordinator.store_with_commit(txn, result);
         }
         let CommitAnswer { commit, is_replayed } = coordinator.commit_or_replay(txn, limit).await.map_err(status)?;
-        Ok(with_result(commit_to_wire(&commit, is_replayed), is_replayed.then_some(commit.result)))
+        Ok((commit_to_wire(&commit, is_replayed), is_replayed.then(|| result_of(&commit))))
     }
 
-    pub(super) async fn rollback(
-        &self,
-        request: Request<RollbackTransactionRequest>,
-    ) -> Result<Response<RollbackTransactionResponse>, Status> {
-        let coordinator = for_caller(&self.coordinator, &request)?;
-        let txn = self.own_transaction(&request.get_ref().transaction_id)?;
-        let rolled_back = coordinator.rollback(txn).await.map_err(status)?;
-        let earlier = coordinator.earlier_commit(txn, limit(&request)).await.map_err(status)?;
+    pub(super) async fn rollback(&self, context: &RequestContext, id: &str) -> Recalled<RollbackTransactionResponse> {
+        let txn = self.own_transaction(id)?;
+        let rolled_back = context.coordinator.rollback(txn).await.map_err(status)?;
+        let earlier = context.coordinator.earlier_commit(txn, context.limit()).await.map_err(status)?;
         let earlier_commit = earlier.as_ref().map(|commit| commit_to_wire(commit, true));
-        Ok(with_result(
-            RollbackTransactionResponse { rolled_back, earlier_commit },
-            earlier.map(|commit| commit.result),
-        ))
+        Ok((RollbackTransactionResponse { rolled_back, earlier_commit }, earlier.as_ref().map(result_of)))
     }
 
     /// Any node can answer: if it does not coordinate the transaction, it asks the shards.
     pub(super) async fn show(
         &self,
-        request: Request<GetTransactionRequest>,
-    ) -> Result<Response<GetTransactionResponse>, Status> {
-        let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
-        let request = request.into_inner();
+        context: &RequestContext,
+        request: GetTransactionRequest,
+    ) -> Result<GetTransactionResponse, Status> {
+        let (limit, coordinator) = (context.limit(), &context.coordinator);
         let id = TransactionId::parse(&request.transaction_id)?;
         let handle = id.handle;
         let needed = if request.settle { Permission::Operate } else { Permission::Monitor };
@@ -377,7 +369,7 @@ impl TransactionRpc {
         let transaction = match outcome {
             TransactionOutcome::Open(open) => TransactionInfo {
                 shards: numbers(coordinator.written_shards(handle)),
-                ..self.open_info(&open, &coordinator)
+                ..self.open_info(&open, coordinator)
             },
             TransactionOutcome::Pending { deadline, shards } => TransactionInfo {
                 state: "pending".to_owned(),
@@ -393,15 +385,11 @@ impl TransactionRpc {
             },
             TransactionOutcome::Aborted { reason } => TransactionInfo { state: "aborted".to_owned(), reason, ..base },
         };
-        Ok(Response::new(GetTransactionResponse { transaction: Some(transaction) }))
+        Ok(GetTransactionResponse { transaction: Some(transaction) })
     }
 
-    pub(super) async fn list(
-        &self,
-        request: Request<ListTransactionsRequest>,
-    ) -> Result<Response<ListTransactionsResponse>, Status> {
-        let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
-        let stuck = request.into_inner().stuck;
+    pub(super) async fn list(&self, context: RequestContext, stuck: bool) -> Result<ListTransactionsResponse, Status> {
+        let (limit, coordinator) = (context.limit(), &context.coordinator);
         let (mut open, mut unfinished, silent) = coordinator.all_transactions(limit).await.map_err(status)?;
         if !coordinator.may(Permission::Monitor) {
             open.retain(|open| coordinator.owns(open));
@@ -412,14 +400,14 @@ impl TransactionRpc {
         let now = coordinator.now(limit).await;
         let now = now.unwrap_or_else(|_| Timestamp::from_ms(self.clock.wall_ms()));
         let mut found: BTreeMap<TxnHandle, TransactionInfo> =
-            open.iter().map(|open| (open.handle, self.open_info(open, &coordinator))).collect();
+            open.iter().map(|open| (open.handle, self.open_info(open, coordinator))).collect();
         for part in unfinished {
             add_shard(found.entry(part.txn.handle()).or_default(), &part, now);
         }
-        Ok(Response::new(ListTransactionsResponse {
+        Ok(ListTransactionsResponse {
             transactions: found.into_values().filter(|info| !stuck || info.stuck).collect(),
             missing_nodes: silent.into_iter().map(|node| node.to_string()).collect(),
-        }))
+        })
     }
 }
 

@@ -2,66 +2,22 @@
 
 use crate::error::check_memory;
 use crate::error::status;
-use phoenixmldb_access::Call;
 use phoenixmldb_coordinator::documents::DocumentInfo;
-use phoenixmldb_coordinator::{Coordinator, CoordinatorError, ReadConsistency};
+use phoenixmldb_coordinator::{CoordinatorError, ReadConsistency};
 use phoenixmldb_proto::v1::{self, Consistency, DocumentFormat, ReadInfo};
-use phoenixmldb_proto::{CONTAINER_ID, PublicError, violations};
+use phoenixmldb_proto::{PublicError, violations};
 use phoenixmldb_protocol::transport::Served;
 use phoenixmldb_runtime::blocking::run_blocking;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_shard::limits::REPEATED_AFTER_MS_MAX;
 use phoenixmldb_store::DecodeError;
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::{Code, ContainerId, MediaType, Metadata, SessionId, content_type};
-use std::net::SocketAddr;
-use tonic::{Request, Status};
+use phoenixmldb_types::{Code, MediaType, Metadata, SessionId, content_type};
+use tonic::Status;
 
 /// The error of a request with a field that breaks a rule.
 pub(super) fn invalid(field: &str, rule: impl std::fmt::Display) -> Status {
     PublicError::new(Code::InvalidArgument, format!("{field}: {rule}")).into()
-}
-
-/// The coordinator for one request, which does only what its caller may do.
-pub(super) fn for_caller<T>(coordinator: &Coordinator, request: &Request<T>) -> Result<Coordinator, Status> {
-    let call = request.extensions().get::<Call>();
-    let key = request.extensions().get().copied();
-    let meant = request.metadata().get(CONTAINER_ID).map(|id| id.to_str().unwrap_or_default().parse().map(ContainerId));
-    let meant = meant.transpose().map_err(|_| invalid(CONTAINER_ID, "must be the ID of a container"))?;
-    call.map(|call| coordinator.for_call(call).with_idempotency_key(key).meaning_container(meant)).ok_or_else(|| {
-        PublicError::new(Code::Internal, "the request was not authenticated")
-            .help("please report this bug and include the node's log")
-            .into()
-    })
-}
-
-/// Tells the audit log which document a request is about.
-pub(super) fn note_document<T>(request: &Request<T>, name: impl FnOnce(&T) -> (&str, &str)) {
-    if let Some(call) = request.extensions().get::<Call>() {
-        let (container, name) = name(request.get_ref());
-        call.note_document(container, name);
-    }
-}
-
-/// Tells the audit log which query a request has.
-pub(super) fn note_query<T>(request: &Request<T>, text: &str) {
-    if let Some(call) = request.extensions().get::<Call>() {
-        call.note_query(text);
-    }
-}
-
-/// A request extension: the address of the client whose call another node has forwarded.
-#[derive(Clone)]
-pub(super) struct ForwardedFor(pub(super) String);
-
-/// The address from which a request came, as `host:port`; empty if it is not known.
-pub(super) fn peer_address<T>(request: &Request<T>) -> String {
-    if let Some(ForwardedFor(address)) = request.extensions().get() {
-        return address.clone();
-    }
-    // A port that takes IPv6 and IPv4 sees addresses of the latter as ::ffff:10.0.0.9.
-    let address = request.remote_addr().map(|peer| SocketAddr::new(peer.ip().to_canonical(), peer.port()));
-    address.map(|address| address.to_string()).unwrap_or_default()
 }
 
 /// The session and number of a write, which make it repeatable. Errors: the id is malformed, or so old that the session
