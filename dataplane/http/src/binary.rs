@@ -1,4 +1,6 @@
 //! Binary documents over HTTP: which uploads are binary, and the ranges and headers of downloads.
+//!
+//! A range is passed on before the length of its document is known, which the `Range` of `headers` requires.
 
 use crate::context::Context;
 use crate::media::{ContentType, FORM, TEXT, unsupported};

@@ -1,4 +1,6 @@
 //! Media types: `Content-Type` and `Accept`.
+//!
+//! The splitter for `Accept-Encoding`, which `mime` cannot parse, serves these headers too.
 
 use crate::parameters::quoted;
 use axum::http::{HeaderMap, HeaderName, Method, StatusCode, header};

@@ -1,4 +1,6 @@
 //! The media type of a binary document.
+//!
+//! Stored documents and backups pass this parser, and `mime` rejects valid types that they can have, such as `a/b ; c=d`.
 
 use crate::limits::MEDIA_TYPE_BYTES_MAX;
 use std::fmt;

@@ -1,5 +1,7 @@
 //! Who a login belongs to: `authorization: Basic` with name and password, `authorization: Bearer` with a key, or the name in
 //! a certificate. A header wins over a certificate.
+//!
+//! `Basic` is one call of `base64` here, which is less than the `headers` crate and its dependencies would add.
 
 use super::delays::Delays;
 use super::keys;

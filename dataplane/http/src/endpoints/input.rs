@@ -1,4 +1,6 @@
 //! The body of a request to an endpoint, and the fields of forms as browsers and `fetch` send them.
+//!
+//! The `Cookie` of `headers` would drop all cookies, and with them the session, if one of them is not ASCII.
 
 use super::disposition::Disposition;
 use crate::body::{RequestBody, decode_text};
