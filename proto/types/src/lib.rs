@@ -13,8 +13,8 @@
 //! | timeline | the history of commits between two accepted losses of data |
 //! | incarnation | uuid of one life of a cluster; a restored cluster is another one |
 //!
-//! Everything here is plain data: no sockets, no async, no storage. Start with [`ids`] and [`shard_map`].
-//! [`clock`] is the only place in the product that reads a clock.
+//! Nearly everything here is plain data: no sockets, no async, no database. Start with [`ids`] and [`shard_map`].
+//! [`clock`] is the only place in the product that reads a clock, and [`files`] replaces a file for servers and clients.
 
 pub mod access;
 pub mod clock;
@@ -29,6 +29,7 @@ pub mod digest;
 pub mod drill;
 pub mod escapes;
 pub mod exposition;
+pub mod files;
 pub mod folders;
 pub mod generation;
 pub mod idempotency;
