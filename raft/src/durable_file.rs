@@ -1,8 +1,8 @@
-//! Replaces a file so that a crash leaves either the old content or the new one.
+//! Replaces a small file of the data directory from a task of the runtime.
 
 use crate::disk_calls::timed;
 use crate::machine::blocking;
-use fs_err as fs;
+use phoenixmldb_types::files::{replace_with, sync_entry};
 use std::io::Write;
 use std::path::Path;
 
@@ -10,14 +10,7 @@ use std::path::Path;
 pub fn write_durably(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     let partial = path.with_extension("partial");
     blocking(|| {
-        timed(|| {
-            let mut file = fs::File::create(&partial)?;
-            file.write_all(bytes)?;
-            file.sync_all()
-        })?;
-        timed(|| {
-            fs::rename(&partial, path)?;
-            path.parent().map_or(Ok(()), |folder| fs::File::open(folder)?.sync_all())
-        })
+        timed(|| replace_with(path, &partial, false, |new| new.write_all(bytes).and_then(|()| new.sync_all())))?;
+        timed(|| sync_entry(path))
     })
 }

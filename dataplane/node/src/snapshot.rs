@@ -19,6 +19,7 @@ use phoenixmldb_shard::snapshot::{self, SnapshotCursor};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::{Batch, Cf, Kv};
 use phoenixmldb_types::ShardId;
+use phoenixmldb_types::files::{replace_with, sync_entry};
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
@@ -137,23 +138,23 @@ impl SnapshotInstaller {
 
     /// Writes position and chunks to a file. The file has its final name only once it is complete and durable.
     fn save(&self, mut chunks: Box<dyn SnapshotReader>, position: &[u8]) -> Result<(), StateFault> {
-        let partial = self.path("partial");
+        let (partial, ready) = (self.path("partial"), self.path("ready"));
         let failed = file_fault(&partial);
         fs::create_dir_all(&self.folder).map_err(&failed)?;
-        let mut file = BufWriter::new(File::create(&partial).map_err(&failed)?);
-        write_frame(&mut file, position).map_err(&failed)?;
-        while let Some(chunk) = chunks.next_chunk()? {
-            write_frame(&mut file, &chunk).map_err(&failed)?;
-            let begun = Instant::now();
-            file.flush().and_then(|()| file.get_ref().sync_data()).map_err(&failed)?;
-            std::thread::sleep(begun.elapsed() * SNAPSHOT_WRITE_REST_PERCENT / 100);
-        }
-        // An empty frame marks the end: no chunk is empty.
-        write_frame(&mut file, &[]).map_err(&failed)?;
-        let file = file.into_inner().map_err(|error| failed(error.into_error()))?;
-        file.sync_all().map_err(&failed)?;
-        fs::rename(&partial, self.path("ready")).map_err(&failed)?;
-        File::open(&self.folder).and_then(|folder| folder.sync_all()).map_err(&failed)
+        let saved = replace_with(&ready, &partial, false, |file| {
+            let mut file = BufWriter::new(file);
+            write_frame(&mut file, position)?;
+            while let Some(chunk) = chunks.next_chunk().map_err(io::Error::other)? {
+                write_frame(&mut file, &chunk)?;
+                let begun = Instant::now();
+                file.flush().and_then(|()| file.get_ref().sync_data())?;
+                std::thread::sleep(begun.elapsed() * SNAPSHOT_WRITE_REST_PERCENT / 100);
+            }
+            // An empty frame marks the end: no chunk is empty.
+            write_frame(&mut file, &[])?;
+            file.into_inner()?.sync_all()
+        });
+        saved.and_then(|()| sync_entry(&ready)).map_err(|error| error.downcast().unwrap_or_else(failed))
     }
 
     /// Installs the saved file. Idempotent, so that it can be repeated after a crash.

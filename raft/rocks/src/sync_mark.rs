@@ -9,6 +9,7 @@
 //! a power failure.
 
 use phoenixmldb_raft::disk_calls::timed;
+use phoenixmldb_types::files::sync_entry;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -52,10 +53,7 @@ pub(crate) fn store(database: &Path, number: u64) -> io::Result<File> {
         file.write_all_at(&encode(number), 0)?;
         file.set_len(size_of::<u128>() as u64)?;
         file.sync_all()?;
-        if let Some(directory) = path.parent().filter(|directory| !directory.as_os_str().is_empty()) {
-            File::open(directory)?.sync_all()?;
-        }
-        Ok(file)
+        sync_entry(&path).map(|()| file)
     };
     store().map_err(|error| named(&path, &error))
 }
