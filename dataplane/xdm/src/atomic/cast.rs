@@ -7,6 +7,7 @@ use crate::Str;
 use crate::error::{Cause, Error, Result, fail, quoted};
 use crate::limits::{JSON_EXPONENT_MAX, NUMBER_DIGITS_MAX};
 use crate::names::{QName, is_name_char, is_name_start, is_ncname};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use std::sync::Arc;
 
 /// Finds the namespace that a prefix is bound to. The empty prefix stands for the default element namespace.
@@ -265,8 +266,10 @@ fn from_text(text: &Str, target: AtomicType, namespaces: Prefixes<'_>) -> Result
                 _ => Atomic::Duration(read),
             }
         }
-        T::HexBinary => Atomic::HexBinary(Arc::from(hex(trimmed).ok_or_else(wrong)?)),
-        T::Base64Binary => Atomic::Base64Binary(Arc::from(base64(trimmed).ok_or_else(wrong)?)),
+        T::HexBinary => Atomic::HexBinary(hex::decode(trimmed).map_err(|_| wrong())?.into()),
+        T::Base64Binary => {
+            Atomic::Base64Binary(BASE64_STANDARD.decode(trimmed.replace(is_space, "")).map_err(|_| wrong())?.into())
+        }
         primitive => match kind_of(primitive) {
             Some(kind) => moment(kind, "FODT0001")?,
             None => return Err(fail("XPTY0004", format!("a string cannot be cast to {target}"))),
@@ -355,44 +358,6 @@ fn any_uri(text: &str) -> Option<String> {
     let escapes = bytes.iter().enumerate().filter(|(_, b)| **b == b'%').all(|(at, _)| hex(at + 1) && hex(at + 2));
     let scheme = text.split_once(':').is_none_or(|(scheme, _)| !scheme.is_empty() || text.starts_with("::"));
     (escapes && scheme && text.matches('#').count() <= 1).then_some(text)
-}
-
-fn hex(text: &str) -> Option<Vec<u8>> {
-    let digit = |b: u8| char::from(b).to_digit(16).and_then(|value| u8::try_from(value).ok());
-    let pairs = text.as_bytes().chunks(2);
-    pairs.map(|pair| Some(digit(pair[0])? << 4 | digit(*pair.get(1)?)?)).collect()
-}
-
-fn base64(text: &str) -> Option<Vec<u8>> {
-    let symbols: Vec<u8> = text.bytes().filter(|b| !is_space(char::from(*b))).collect();
-    let padding = symbols.iter().rev().take_while(|b| **b == b'=').count();
-    if !symbols.len().is_multiple_of(4) || padding > 2 {
-        return None;
-    }
-    let mut octets = Vec::new();
-    for chunk in symbols.chunks(4) {
-        let kept = chunk.iter().take_while(|b| **b != b'=').count();
-        let mut bits: u32 = 0;
-        for symbol in chunk {
-            let value = match symbol {
-                b'A'..=b'Z' => symbol - b'A',
-                b'a'..=b'z' => symbol - b'a' + 26,
-                b'0'..=b'9' => symbol - b'0' + 52,
-                b'+' => 62,
-                b'/' => 63,
-                b'=' => 0,
-                _ => return None,
-            };
-            bits = bits << 6 | u32::from(value);
-        }
-        // The bits that padding cuts off have to be zero.
-        if kept < 2 || kept == 2 && bits & 0xFFFF != 0 || kept == 3 && bits & 0xFF != 0 {
-            return None;
-        }
-        octets.extend_from_slice(&bits.to_be_bytes()[1..kept]);
-    }
-    let inner = symbols[..symbols.len() - padding].contains(&b'=');
-    (!inner).then_some(octets)
 }
 
 /// Casts to `xs:string` and the types derived from it.
@@ -492,7 +457,11 @@ mod tests {
         check("P1Y", AtomicType::YearMonthDuration, Ok("P1Y"));
         check("P1D", AtomicType::YearMonthDuration, Err("FORG0001"));
         check("0fb7", AtomicType::HexBinary, Ok("0FB7"));
-        check("YWJjZA==", AtomicType::Base64Binary, Ok("YWJjZA=="));
+        check("0fb", AtomicType::HexBinary, Err("FORG0001"));
+        check("YWJj\n ZA= =", AtomicType::Base64Binary, Ok("YWJjZA=="));
+        for invalid in ["YWJjZA", "YWJjZB==", "YQ==YQ==", "YW-_", "===="] {
+            check(invalid, AtomicType::Base64Binary, Err("FORG0001"));
+        }
         check(" a  b ", AtomicType::Token, Ok("a b"));
         check("en-US", AtomicType::Language, Ok("en-US"));
         check("p:a", AtomicType::QName, Err("FONS0004"));

@@ -3,6 +3,7 @@
 use super::moment::NANOS;
 use super::{Atomic, Duration, Moment};
 use crate::Str;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use std::fmt::Write;
 
 impl Atomic {
@@ -30,11 +31,8 @@ impl Atomic {
             Self::Duration(d) => duration(d, "PT0S"),
             Self::YearMonthDuration(d) => duration(d, "P0M"),
             Self::DayTimeDuration(d) => duration(d, "PT0S"),
-            Self::Base64Binary(octets) => base64(octets),
-            Self::HexBinary(octets) => octets.iter().fold(String::new(), |mut text, octet| {
-                let _ = write!(text, "{octet:02X}");
-                text
-            }),
+            Self::Base64Binary(octets) => BASE64_STANDARD.encode(octets),
+            Self::HexBinary(octets) => hex::encode_upper(octets),
         };
         Str::from(text)
     }
@@ -144,19 +142,6 @@ fn duration(d: &Duration, zero: &str) -> String {
             let _ = write!(text, "{}", seconds % 60);
             push_fraction(&mut text, i64::from(d.nanos).abs());
             text.push('S');
-        }
-    }
-    text
-}
-
-fn base64(octets: &[u8]) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::with_capacity(octets.len().div_ceil(3) * 4);
-    for chunk in octets.chunks(3) {
-        let bits = chunk.iter().fold(0u32, |bits, &octet| bits << 8 | u32::from(octet)) << (8 * (3 - chunk.len()));
-        for index in 0..4 {
-            let digit = DIGITS[(bits >> (18 - 6 * index) & 63) as usize];
-            text.push(if index <= chunk.len() { char::from(digit) } else { '=' });
         }
     }
     text
