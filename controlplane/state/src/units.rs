@@ -1,6 +1,6 @@
 //! Durations, rates and shares as people write them: `50ms`, `150-300ms`, `5min`, `50MB/s`, `10%`.
 
-use phoenixmldb_types::units;
+use phoenixmldb_types::units::{self, in_largest_unit};
 
 /// Reads the duration of a setting, in which a plain number means milliseconds.
 pub(crate) fn duration_ms(text: &str) -> Result<u64, String> {
@@ -34,11 +34,7 @@ pub(crate) fn duration_range_ms(text: &str) -> Result<(u64, u64), String> {
 
 /// Writes a duration in the largest unit that it is a multiple of.
 pub(crate) fn duration(ms: u64) -> String {
-    match ms {
-        _ if ms > 0 && ms.is_multiple_of(60_000) => format!("{}min", ms / 60_000),
-        _ if ms > 0 && ms.is_multiple_of(1_000) => format!("{}s", ms / 1_000),
-        _ => format!("{ms}ms"),
-    }
+    in_largest_unit(ms, &[(60_000, "min"), (1_000, "s")], "ms")
 }
 
 /// Reads a rate in bytes per second: `50MB/s`, `50MB`, or `unlimited`, which is 0.
@@ -52,12 +48,8 @@ pub(crate) fn byte_rate(text: &str) -> Result<u64, String> {
 
 /// Writes a rate in the largest unit that it is a multiple of.
 pub(crate) fn shown_rate(bytes_per_s: u64) -> String {
-    match bytes_per_s {
-        0 => "unlimited".to_owned(),
-        rate if rate.is_multiple_of(1_000_000) => format!("{}MB/s", rate / 1_000_000),
-        rate if rate.is_multiple_of(1_000) => format!("{}kB/s", rate / 1_000),
-        rate => format!("{rate}B/s"),
-    }
+    let units = [(1_000_000, "MB/s"), (1_000, "kB/s")];
+    if bytes_per_s == 0 { "unlimited".to_owned() } else { in_largest_unit(bytes_per_s, &units, "B/s") }
 }
 
 /// Reads a size in bytes: `4GB`, `500MiB`, or `off`, which is 0.
@@ -72,11 +64,7 @@ pub(crate) fn size_or_off(text: &str) -> Result<u64, String> {
 /// Writes a size in the largest unit that it is a multiple of.
 pub(crate) fn shown_size(bytes: u64) -> String {
     let units = [(1_000_000_000, "GB"), (1 << 30, "GiB"), (1_000_000, "MB"), (1 << 20, "MiB")];
-    match units.into_iter().find(|(unit, _)| bytes.is_multiple_of(*unit)) {
-        _ if bytes == 0 => "off".to_owned(),
-        Some((unit, name)) => format!("{}{name}", bytes / unit),
-        None => format!("{bytes}B"),
-    }
+    if bytes == 0 { "off".to_owned() } else { in_largest_unit(bytes, &units, "B") }
 }
 
 /// Reads a share: `10%` or `0.1`, above 0 and at most 1.
@@ -114,7 +102,7 @@ mod tests {
         assert_eq!(share("10%"), Ok(0.1));
         assert_eq!(share("0.1"), Ok(0.1));
         assert!(duration_ms("fast").is_err());
-        assert_eq!([90_000, 1_500].map(duration), ["90s", "1500ms"]);
+        assert_eq!([0, 90_000, 1_500, 3_600_000].map(duration), ["0ms", "90s", "1500ms", "60min"]);
         assert_eq!(["50MB/s", "1.5 MB", "8000", "Unlimited"].map(byte_rate), [50_000_000, 1_500_000, 8_000, 0].map(Ok));
         assert!(byte_rate("0").is_err() && byte_rate("fast").is_err() && byte_rate("5min").is_err());
         assert_eq!([0, 50_000_000, 1_500_000, 12].map(shown_rate), ["unlimited", "50MB/s", "1500kB/s", "12B/s"]);

@@ -1,4 +1,4 @@
-//! The parser of durations and sizes for every flag, setting and configuration file.
+//! Reads and writes the durations and sizes of every flag, setting and configuration file.
 //!
 //! | Kind | Examples |
 //! |---|---|
@@ -7,23 +7,25 @@
 //!
 //! Errors state what was expected and leave it to the caller to name the flag or key and to quote its value. Values
 //! too large for 64 bits saturate.
+//!
+//! Durations are parsed here because the manual allows fractions of every unit: `jiff` rejects `1.5d`, and `humantime` `0.001h`.
 
 use bytesize::ByteSize;
 use std::time::Duration;
 
-/// A unit of time.
+/// A unit of time. Its discriminant is its length in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TimeUnit {
     /// Written as `ms` or `millisecond`.
-    Millisecond,
+    Millisecond = 1,
     /// Written as `s`, `sec` or `second`.
-    Second,
+    Second = 1_000,
     /// Written as `m`, `min` or `minute`.
-    Minute,
+    Minute = 60_000,
     /// Written as `h`, `hr` or `hour`.
-    Hour,
+    Hour = 3_600_000,
     /// Written as `d` or `day`; always 24 hours.
-    Day,
+    Day = 86_400_000,
 }
 
 impl TimeUnit {
@@ -36,16 +38,6 @@ impl TimeUnit {
             "d" | "day" | "days" => Self::Day,
             _ => return None,
         })
-    }
-
-    const fn length_ms(self) -> u64 {
-        match self {
-            Self::Millisecond => 1,
-            Self::Second => 1_000,
-            Self::Minute => 60_000,
-            Self::Hour => 3_600_000,
-            Self::Day => 86_400_000,
-        }
     }
 }
 
@@ -97,12 +89,16 @@ pub fn period_ms(text: &str) -> Result<u64, String> {
 /// Writes a period in the largest unit that divides it, as [`period_ms`] reads it.
 #[must_use]
 pub fn period_text(period_ms: u64) -> String {
-    let units = [(TimeUnit::Day, "d"), (TimeUnit::Hour, "h"), (TimeUnit::Minute, "m"), (TimeUnit::Second, "s")];
-    match units.into_iter().find(|(unit, _)| period_ms.is_multiple_of(unit.length_ms())) {
-        _ if period_ms == 0 => "off".to_owned(),
-        Some((unit, name)) => format!("{}{name}", period_ms / unit.length_ms()),
-        None => format!("{period_ms}ms"),
-    }
+    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
+    if period_ms == 0 { "off".to_owned() } else { in_largest_unit(period_ms, &units, "ms") }
+}
+
+/// Writes an amount exactly: in the first of `units` that divides it, or else in `base`.
+#[must_use]
+pub fn in_largest_unit(amount: u64, units: &[(u64, &str)], base: &str) -> String {
+    let unit = units.iter().copied().find(|(size, _)| amount > 0 && amount.is_multiple_of(*size));
+    let (size, name) = unit.unwrap_or((1, base));
+    format!("{}{name}", amount / size)
 }
 
 /// A count with its noun, such as `1 node` or `3 nodes`.
@@ -129,7 +125,7 @@ fn scaled_ms(number: &str, unit: TimeUnit) -> Result<u64, String> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let digits: u128 = format!("{whole}{fraction}").parse().map_err(|_| EXPECTED_DURATION)?;
     let divisor = u32::try_from(fraction.len()).ok().and_then(|places| 10_u128.checked_pow(places));
-    let scaled = digits.saturating_mul(u128::from(unit.length_ms()));
+    let scaled = digits.saturating_mul(unit as u128);
     match divisor {
         Some(divisor) if scaled.is_multiple_of(divisor) => Ok(u64::try_from(scaled / divisor).unwrap_or(u64::MAX)),
         // Rounding could yield 0, which switches some features off.
@@ -164,6 +160,8 @@ mod tests {
             ("1h", 3_600_000),
             ("7d", 604_800_000),
             ("1.1s", 1_100),
+            ("1.5d", 129_600_000),
+            ("0.001h", 3_600),
             ("+2s", 2_000),
             ("1h30m", 5_400_000),
             ("1m 5s", 65_000),
