@@ -1,28 +1,16 @@
 //! Writes metrics in the text format of Prometheus, version 0.0.4. All metrics of the cluster are written here.
 //!
-//! The official client library does not fit: it writes OpenMetrics, and it expects that metrics are registered and kept
-//! by the library. Here, the values are read when somebody asks for them.
+//! Values are read when somebody asks for them, so only the encoder of the `prometheus` crate would be of use, and filling its
+//! structs takes no less code than writing the text.
 
 use std::fmt::{Display, Write};
-
-/// The type of a metric.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
-    /// Starts at 0 and only grows while the process is running.
-    Counter,
-    /// A value that can go up and down.
-    Gauge,
-    /// Counts how many values were up to each of several bounds.
-    Histogram,
-}
 
 /// One metric, with a value for each combination of labels.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Family {
     name: &'static str,
-    kind: Kind,
-    help: &'static str,
-    lines: String,
+    /// The header, and a line for each value.
+    text: String,
 }
 
 /// Names and values of labels. Values may be any text, because they are escaped here.
@@ -41,28 +29,26 @@ pub struct Buckets<'a> {
 }
 
 impl Family {
+    fn new(name: &'static str, kind: &str, help: &str) -> Self {
+        Self { name, text: format!("# HELP {name} {help}\n# TYPE {name} {kind}\n") }
+    }
+
     /// A counter. By convention, its name ends in `_total`.
     #[must_use]
     pub fn counter(name: &'static str, help: &'static str) -> Self {
-        Self { name, kind: Kind::Counter, help, lines: String::new() }
+        Self::new(name, "counter", help)
     }
 
     /// A gauge without values yet.
     #[must_use]
     pub fn gauge(name: &'static str, help: &'static str) -> Self {
-        Self { name, kind: Kind::Gauge, help, lines: String::new() }
+        Self::new(name, "gauge", help)
     }
 
     /// A histogram without values yet.
     #[must_use]
     pub fn histogram(name: &'static str, help: &'static str) -> Self {
-        Self { name, kind: Kind::Histogram, help, lines: String::new() }
-    }
-
-    /// The name of the metric.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
-        self.name
+        Self::new(name, "histogram", help)
     }
 
     /// Adds a value for a combination of labels. The caller adds each combination once.
@@ -98,7 +84,7 @@ impl Family {
     }
 
     fn line(&mut self, suffix: &str, labels: Labels<'_>, le: Option<&str>, value: impl Display) {
-        let out = &mut self.lines;
+        let out = &mut self.text;
         let all = labels.iter().copied().chain(le.map(|bound| ("le", bound)));
         let mut open = '{';
         out.push_str(self.name);
@@ -121,16 +107,7 @@ fn escape(value: &str) -> String {
 /// The text of all families, as a scraper reads it.
 #[must_use]
 pub fn text(families: &[Family]) -> String {
-    let mut out = String::new();
-    for Family { name, kind, help, lines } in families {
-        let kind = match kind {
-            Kind::Counter => "counter",
-            Kind::Gauge => "gauge",
-            Kind::Histogram => "histogram",
-        };
-        write!(out, "# HELP {name} {help}\n# TYPE {name} {kind}\n{lines}").expect("a string takes everything");
-    }
-    out
+    families.iter().map(|family| family.text.as_str()).collect()
 }
 
 #[cfg(test)]
