@@ -189,19 +189,11 @@ fn over_groups(view: &ProcessView<'_>) -> Vec<Family> {
     let all = |of: &dyn Fn(&GroupMetrics) -> Latencies| {
         view.groups.iter().fold(Latencies::default(), |sum, (_, _, metrics)| sum.plus(&of(metrics)))
     };
-    let silence = all(&|metrics| metrics.election_timeout);
-    let bounds = LATENCY_BOUNDS_US.map(|us| us as f64 / 1e3);
-    let timeout = Family::histogram(
-        "phoenixmldb_election_timeout_ms",
-        "Deprecated: use phoenixmldb_election_timeout_seconds. The same values in milliseconds.",
-    )
-    .with_buckets(&[], Buckets { bounds: &bounds, counts: &silence.counts, sum: silence.sum_us as f64 / 1e3 });
     vec![
-        timeout,
         timed(
             "phoenixmldb_election_timeout_seconds",
             "Time since the last contact with a leader when a local replica started an election.",
-            &silence,
+            &all(&|m| m.election_timeout),
         ),
         timed(
             "phoenixmldb_raft_propose_seconds",
