@@ -4,6 +4,8 @@
 use crate::limits::{
     DISK_PER_WRITE_BUFFER_BYTES, MEMORY_PER_WRITE_BUFFER_BYTES, WRITE_BUFFER_BYTES_MAX, WRITE_BUFFER_BYTES_MIN,
 };
+use procfs_core::process::StatM;
+use procfs_core::{FromRead, Meminfo, ProcessCGroup, ProcessCGroups};
 use std::fs::read_to_string;
 use std::path::Path;
 use std::sync::LazyLock;
@@ -55,9 +57,9 @@ pub fn memory_share(divisor: u64, bytes_max: u64) -> u64 {
 static MEMORY_BYTES: LazyLock<AtomicU64> = LazyLock::new(|| AtomicU64::new(read_memory_bytes().unwrap_or(0)));
 
 fn read_memory_bytes() -> Option<u64> {
-    let machine = read_to_string("/proc/meminfo").ok().and_then(|text| total_bytes(&text));
-    let cgroups = read_to_string("/proc/self/cgroup").ok();
-    let cgroup = cgroups.and_then(|text| cgroup_bytes(Path::new("/sys/fs/cgroup"), &text));
+    let machine = Meminfo::from_file("/proc/meminfo").ok().map(|memory| memory.mem_total);
+    let cgroups = ProcessCGroups::from_file("/proc/self/cgroup").ok();
+    let cgroup = cgroups.and_then(|cgroups| cgroup_bytes(Path::new("/sys/fs/cgroup"), &cgroups));
     machine.into_iter().chain(cgroup).min()
 }
 
@@ -77,22 +79,17 @@ pub fn refresh_memory_bytes() {
 /// report it.
 #[must_use]
 pub fn anonymous_bytes() -> Option<u64> {
-    let statm = read_to_string("/proc/self/statm").ok()?;
-    let mut pages = statm.split_whitespace().skip(1).map(|field| field.parse::<u64>().ok());
-    let (resident, mapped) = pages.next().flatten().zip(pages.next().flatten())?;
-    Some(resident.saturating_sub(mapped) * rustix::param::page_size() as u64)
+    let pages = StatM::from_file("/proc/self/statm").ok()?;
+    Some(pages.resident.saturating_sub(pages.shared) * rustix::param::page_size() as u64)
 }
 
 /// The lowest memory limit of the cgroups listed in `/proc/self/cgroup` and of their ancestors, in cgroup v1 or v2.
-fn cgroup_bytes(mount: &Path, cgroups: &str) -> Option<u64> {
-    let limit = |line: &str| {
-        let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-        let (hierarchy, files): (_, &[&str]) = match controllers {
+fn cgroup_bytes(mount: &Path, cgroups: &ProcessCGroups) -> Option<u64> {
+    let limit = |ProcessCGroup { controllers, pathname: path, .. }: &ProcessCGroup| {
+        let (hierarchy, files): (_, &[&str]) = match controllers[..] {
             // Above `memory.high`, the kernel throttles the process almost to a halt.
-            "" => (mount.to_owned(), &["memory.max", "memory.high"]),
-            _ if controllers.split(',').any(|name| name == "memory") => {
-                (mount.join("memory"), &["memory.limit_in_bytes"])
-            }
+            [] => (mount.to_owned(), &["memory.max", "memory.high"]),
+            _ if controllers.iter().any(|name| name == "memory") => (mount.join("memory"), &["memory.limit_in_bytes"]),
             _ => return None,
         };
         // A container may see only its own cgroup, mounted as the root, so missing directories are skipped.
@@ -100,14 +97,7 @@ fn cgroup_bytes(mount: &Path, cgroups: &str) -> Option<u64> {
         let cgroups = Path::new(path.trim_start_matches('/')).ancestors().map(|cgroup| hierarchy.join(cgroup));
         cgroups.flat_map(|cgroup| files.iter().map(move |file| cgroup.join(file))).filter_map(read).min()
     };
-    cgroups.lines().filter_map(limit).min()
-}
-
-/// The machine's memory in bytes.
-fn total_bytes(meminfo: &str) -> Option<u64> {
-    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-    let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
-    Some(kib * 1_024)
+    cgroups.0.iter().filter_map(limit).min()
 }
 
 #[cfg(test)]
@@ -135,16 +125,16 @@ mod tests {
             ("0::/db.slice/b.service\n", Some(300)),
             ("0::/docker/1234\n", Some(900)),
             ("5:cpu,cpuacct:/other\n4:memory:/job\n", Some(200)),
-            ("5:cpu:/job\nnonsense\n", None),
+            ("5:cpu:/job\n", None),
         ] {
-            assert_eq!(cgroup_bytes(mount.path(), cgroups), expected, "{cgroups}");
+            let parsed = ProcessCGroups::from_read(cgroups.as_bytes()).unwrap();
+            assert_eq!(cgroup_bytes(mount.path(), &parsed), expected, "{cgroups}");
         }
     }
 
     #[test]
-    fn the_memory_is_read_from_meminfo() {
-        assert_eq!(total_bytes("MemTotal:       16384000 kB\nMemFree:  1 kB\n"), Some(16_384_000 * 1_024));
-        assert_eq!(total_bytes("nothing"), None);
+    fn this_process_uses_a_part_of_the_memory() {
+        assert!((1..memory_bytes().unwrap()).contains(&anonymous_bytes().unwrap()));
     }
 
     #[test]
