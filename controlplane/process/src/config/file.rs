@@ -7,6 +7,7 @@ use super::addresses::{address, read_peers};
 use super::callers::{CallerRules, switch};
 use super::error::{ConfigError, wrong};
 use super::http::HttpRules;
+use super::json;
 use super::log::LogFormat;
 use super::proxies::drain_delay;
 use super::resources::Resources;
@@ -14,7 +15,6 @@ use super::section::{Section, both, is_off, port, small};
 use super::settings::check_settings;
 use super::tls::TlsConfig;
 use super::users::GivenAccess;
-use super::{comments, unique_keys};
 use crate::security::tls_names::tls_names;
 use clap::ValueEnum;
 use phoenixmldb_state::settings::{Read, in_section};
@@ -97,11 +97,7 @@ impl FileConfig {
 
     /// Reads the text of the file `name`.
     pub fn parse(text: &str, name: &str) -> Result<Self, ConfigError> {
-        let value = unique_keys::from_str(&comments::remove_comments(text)).map_err(|error| {
-            let place = format!(" at line {} column {}", error.line(), error.column());
-            let rule = error.to_string();
-            wrong(format!("{name}:{}:{}", error.line(), error.column()), rule.strip_suffix(&place).unwrap_or(&rule))
-        })?;
+        let value = json::parse(text, name)?;
         Self::from_value(&value).map_err(|error| wrong(format!("{name}: {}", error.what), error.rule))
     }
 
@@ -414,9 +410,11 @@ mod tests {
     #[test]
     fn errors_name_the_path_and_the_rule() {
         for (text, what, rule) in [
-            ("{", ":1:1", "EOF"),
-            ("{\n  \"raft\": {},\n}", ":3:1", "trailing comma"),
-            ("{\"raft\":{\"maxLogEntries\":1,\n \"maxLogEntries\":2}}", ":2:19", "duplicate key \"maxLogEntries\""),
+            ("{", ":1:1", "unterminated object"),
+            ("// é", ":1:5", "expected a JSON object"),
+            (r#"{"cluster":{"peers":[{"id":"a","id":"b"}]}}"#, ":1:32", "duplicate key"),
+            ("{\n  \"raft\": {},\n}", ":2:13", "trailing comma"),
+            ("{\"raft\":{\"maxLogEntries\":1,\n \"maxLogEntries\":2}}", ":2:2", "duplicate key \"maxLogEntries\""),
             (r#"{"cluster":{"enabled":1}}"#, ": cluster.enabled", "1 is not true or false"),
             (r#"{"cluster":{"enabled":"yes"}}"#, "cluster.enabled", "true or false"),
             (r#"{"cluster":{"nodeID":"a"}}"#, "cluster.nodeID", "did you mean \"nodeId\""),
@@ -527,7 +525,7 @@ mod tests {
 
     #[test]
     fn a_file_with_comments_and_a_byte_order_mark_is_read() {
-        let file = "\u{feff}{ // ours\n  /* of node1 */ \"server\": {\"port\": 6000}\n}\n";
+        let file = "\u{feff}{ // ours\n  /* of node1 */ \"server\": {\"port\": 6000, \"port\": 6000}\n}\n";
         let saved = tempfile::NamedTempFile::new().unwrap();
         let read = |bytes: Vec<u8>| {
             std::fs::write(saved.path(), bytes).unwrap();
@@ -537,7 +535,7 @@ mod tests {
         assert_eq!(read(file.encode_utf16().flat_map(u16::to_le_bytes).collect()).unwrap().port, Some(6000));
         assert!(read(b"{} // caf\xE9".into()).unwrap_err().rule.contains("not valid UTF-8"));
         let error = FileConfig::parse("{ // ours\n  \"raft\": {},\n}", "f").unwrap_err();
-        assert_eq!((error.what.as_str(), error.rule.as_str()), ("f:3:1", "trailing comma"));
+        assert_eq!((error.what.as_str(), error.rule.as_str()), ("f:2:13", "trailing commas are not allowed"));
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `flags`, `settings` | the flags of a node, and those of the cluster's settings |
 //! | `file`, `section`, `addresses` | the JSON file: its keys, one object of it, and lists of other nodes |
-//! | `comments`, `unique_keys` | JSON as people write it, and without keys that stand twice |
+//! | `json` | JSON with comments, and without conflicting keys |
 //! | `dotnet` | the sections and variables of PhoenixmlDb for .NET |
 //! | `log` | the level, format and destination of the log |
 //! | `sources` | where each value comes from |
@@ -18,12 +18,12 @@
 
 mod addresses;
 mod callers;
-mod comments;
 mod dotnet;
 mod error;
 mod file;
 mod flags;
 mod http;
+mod json;
 mod log;
 mod node;
 mod proxies;
@@ -33,7 +33,6 @@ mod settings;
 mod show;
 mod sources;
 mod tls;
-mod unique_keys;
 mod users;
 
 pub use addresses::peers;
