@@ -9,7 +9,7 @@
 //! One heartbeat per group and follower would cost a busy machine more than its share of the cores, and late heartbeats
 //! cause elections. The same thread checks whether leaders are silent: `election.rs`.
 //!
-//! Once every node understands it, a heartbeat also carries watermarks, and is answered with the promises of `lease.rs`.
+//! A heartbeat also carries watermarks, and is answered with the promises of `lease.rs`.
 //! One that would say the same as the last is replaced by its digest: `repetitions.rs`.
 //! A node that leads nothing pings its leaders with empty heartbeats: `reachability.rs`.
 
@@ -52,7 +52,7 @@ pub(crate) struct Heartbeat {
     pub(crate) led: Vec<(u32, u64)>,
 }
 
-/// The second part of the answer to a heartbeat. Earlier releases neither send nor read it.
+/// The second part of the answer to a heartbeat.
 #[derive(Serialize, Deserialize)]
 struct DiskReport {
     is_full: bool,
@@ -71,36 +71,21 @@ struct Announcements(Vec<(u32, Watermark)>);
 
 /// The answer to a [`Kind::LeaseHeartbeat`].
 #[derive(Serialize, Deserialize)]
-struct LeaseAnswer {
+pub(crate) struct Answer {
     not_following: BTreeSet<u32>,
     disk: DiskReport,
     /// The groups that follow without a promise; `None` if the node gives no promises at all.
     not_promised: Option<BTreeSet<u32>>,
-}
-
-/// The second part of that answer, by which a node says that it pings its leaders and accepts repetitions. Earlier
-/// releases do not send it.
-#[derive(Serialize, Deserialize)]
-struct Pings(bool);
-
-/// What a peer has answered to a heartbeat with a lease request.
-pub(crate) struct Answer {
-    not_following: BTreeSet<u32>,
-    disk: Option<DiskReport>,
-    not_promised: Option<BTreeSet<u32>>,
+    /// Always true. The previous release reads it as "this node pings its leaders and accepts repetitions".
     pings: bool,
     promise: Promise,
 }
 
 impl Answer {
     pub(crate) fn decode(body: &[u8]) -> std::io::Result<Self> {
-        let (LeaseAnswer { not_following, disk, not_promised }, pings) = decode_more("heartbeat response", body)?;
-        let pings = matches!(pings, Some(Pings(true)));
-        let not_promised = not_promised.or_else(|| planted::on(Bug::LeaseFromOldAnswer).then(BTreeSet::new));
-        // The third part, which release 0.4 does not send.
-        let promise = decode::<(LeaseAnswer, Pings, Promise)>("heartbeat response", body)
-            .map_or(Promise::SHORTEST, |(.., promise)| promise);
-        Ok(Self { not_following, disk: Some(disk), not_promised, pings, promise })
+        let answer: Self = decode("heartbeat response", body)?;
+        let not_promised = answer.not_promised.or_else(|| planted::on(Bug::LeaseFromOldAnswer).then(BTreeSet::new));
+        Ok(Self { not_promised, ..answer })
     }
 
     /// Records the answer of `member` in a group that was led in `term`. Returns whether the member follows.
@@ -113,9 +98,7 @@ impl Answer {
         renewals: Option<&Renewals>,
     ) -> bool {
         let id = group.id().0;
-        if let Some(disk) = &self.disk {
-            group.contact().disk_reported(member, disk.state());
-        }
+        group.contact().disk_reported(member, self.disk.state());
         if self.not_following.contains(&id) {
             return false;
         }
@@ -132,10 +115,9 @@ impl Answer {
     }
 
     fn allows_repetition(&self) -> bool {
-        self.pings
-            && self.not_following.is_empty()
+        self.not_following.is_empty()
             && self.not_promised.as_ref().is_none_or(BTreeSet::is_empty)
-            && self.disk.as_ref().is_some_and(|disk| disk.state().is_none())
+            && self.disk.state().is_none()
     }
 }
 
@@ -390,8 +372,8 @@ impl Groups {
         let disk = DiskReport { is_full: self.disk().is_full(), is_exhausted: self.disk().takes_nothing() };
         Ok(match kind {
             Kind::LeaseHeartbeat => {
-                let answer = LeaseAnswer { not_following, disk, not_promised: promise.map(|_| not_promised) };
-                encode(&(answer, Pings(true), promise.unwrap_or(Promise::SHORTEST)))
+                let (not_promised, promise) = (promise.map(|_| not_promised), promise.unwrap_or(Promise::SHORTEST));
+                encode(&Answer { not_following, disk, not_promised, pings: true, promise })
             }
             _ => encode(&(not_following, disk)),
         })
@@ -439,32 +421,27 @@ async fn send_heartbeat(groups: Weak<Groups>, transport: Arc<dyn Transport>, out
     }
     let answer = match answer {
         Ok(Ok(body)) => match Answer::decode(&body) {
-            Ok(answer) => answer,
+            Ok(answer) => Some(answer),
             Err(_) => return,
         },
         // A node that refuses the heartbeat follows none of its groups.
-        Ok(Err(TransportError::Refused { .. })) => Answer {
-            not_following: heartbeat.led.iter().map(|(id, _)| *id).collect(),
-            disk: None,
-            not_promised: None,
-            pings: false,
-            promise: Promise::SHORTEST,
-        },
+        Ok(Err(TransportError::Refused { .. })) => None,
         // The next heartbeat follows soon.
         Ok(Err(TransportError::Unreachable { .. })) | Err(_) => return,
     };
     let Some(groups) = groups.upgrade() else { return };
-    if answer.pings {
+    if answer.is_some() {
         groups.reachability().answered_by(peer.raft_id, groups.runtime_clock().now(), groups.tuning().timing);
     }
-    let renewals = answer.allows_repetition().then(Renewals::default);
+    let renewals = answer.as_ref().is_some_and(Answer::allows_repetition).then(Renewals::default);
     let not_followed: Vec<_> = groups.with_open(|open| {
         let led = heartbeat.led.iter().filter_map(|(id, term)| Some((open.get(&GroupId(*id))?, *term)));
-        let not_followed =
-            led.filter(|(group, term)| !answer.record(group, *term, peer.raft_id, sent, renewals.as_ref()));
+        let not_followed = led.filter(|(group, term)| {
+            answer.as_ref().is_none_or(|answer| !answer.record(group, *term, peer.raft_id, sent, renewals.as_ref()))
+        });
         not_followed.map(|(group, _)| group.raft().clone()).collect()
     });
-    if let Some(renewals) = renewals {
+    if let Some((answer, renewals)) = answer.zip(renewals) {
         let promise = answer.not_promised.is_some().then_some(answer.promise);
         let repetition = Repetition::new(heartbeat.leader, &encode(&heartbeat), promise);
         groups.sent_heartbeats().confirm(Confirmed {
@@ -507,6 +484,15 @@ async fn send_repetition(groups: Weak<Groups>, transport: Arc<dyn Transport>, co
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_answer_keeps_the_bytes_that_the_previous_release_exchanges() {
+        let bytes = [1, 1, 7, 1, 0, 1, 1, 9, 1, 100];
+        let answer = Answer::decode(&bytes).unwrap();
+        assert_eq!(encode(&answer), bytes[..]);
+        assert_eq!((answer.not_following, answer.not_promised), ([7].into(), Some([9].into())));
+        assert!(answer.disk.is_full && !answer.disk.is_exhausted && answer.pings && answer.promise.length_ms == 100);
+    }
 
     #[test]
     fn an_unanswered_leader_pauses_its_heartbeats_for_an_election() {

@@ -15,7 +15,6 @@ use crate::limits::{
 use crate::link_health::{LinkFault, Outcome, Placement, View};
 use crate::peer::Peer;
 use crate::quorum::is_majority;
-use crate::rejection::Rejection;
 use crate::transport::{Kind, Lane, TransportError};
 use bytes::Bytes;
 use futures::future::join_all;
@@ -140,7 +139,7 @@ async fn slowest_round_trip(groups: &Weak<Groups>, peer: &Peer, sent: Instant, l
     slowest
 }
 
-/// Returns whether the peer has responded. Earlier releases do so with a refusal.
+/// Returns whether the peer has responded.
 async fn exchange(groups: &Weak<Groups>, peer: &Peer, lane: Lane, padding: &'static [u8]) -> bool {
     let Some(open) = groups.upgrade() else { return false };
     let view = open.links().view();
@@ -149,6 +148,7 @@ async fn exchange(groups: &Weak<Groups>, peer: &Peer, lane: Lane, padding: &'sta
     drop(open);
     match transport.call(peer, lane, GroupId::CONTROL, Kind::Probe, body).await {
         Ok(body) => {
+            // The previous release sends only its view.
             let response = decode_more::<Option<View>, bool>("probe response", &body);
             if let (Ok((view, is_stalled)), Some(groups)) = (response, groups.upgrade()) {
                 groups.disk().set_peer_stalled(peer.raft_id, is_stalled.unwrap_or(false));
@@ -158,8 +158,7 @@ async fn exchange(groups: &Weak<Groups>, peer: &Peer, lane: Lane, padding: &'sta
             }
             true
         }
-        Err(TransportError::Refused { reason, .. }) => matches!(reason, Rejection::UnknownKind(_)),
-        Err(TransportError::Unreachable { .. }) => false,
+        Err(TransportError::Refused { .. } | TransportError::Unreachable { .. }) => false,
     }
 }
 

@@ -54,7 +54,7 @@ impl Reachability {
         self.0.lock().entry(peer).or_default().sent_at = now;
     }
 
-    /// Notes an answer to a heartbeat. Call it only for peers that send pings, which earlier releases do not.
+    /// Notes an answer to a heartbeat.
     pub(crate) fn answered_by(&self, peer: u64, now: Duration, timing: Timing) {
         let mut peers = self.0.lock();
         let exchange = peers.entry(peer).or_default();

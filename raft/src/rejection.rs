@@ -10,7 +10,6 @@ pub const ABANDONED: &str = "this node was declared lost with recover-quorum, an
 const DISK_FULL: &str = "this node's disk is full";
 const LOG_LOST: &str = "this replica has lost part of its write-ahead log";
 const UNFIT: &str = "the node's disk is full or was recently slow, or its network is faulty";
-const UNKNOWN_KIND: &str = "unknown frame kind ";
 
 /// The reason that a peer gives. Senders act on all but [`Self::Other`].
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -23,8 +22,6 @@ pub enum Rejection {
     LogLost,
     /// The peer is less fit to lead than the sender demands.
     Unfit,
-    /// The peer runs a release that predates the [`Kind`](crate::transport::Kind) with this number.
-    UnknownKind(u32),
     Other(String),
 }
 
@@ -35,7 +32,6 @@ impl fmt::Display for Rejection {
             Self::DiskFull => f.write_str(DISK_FULL),
             Self::LogLost => f.write_str(LOG_LOST),
             Self::Unfit => f.write_str(UNFIT),
-            Self::UnknownKind(kind) => write!(f, "{UNKNOWN_KIND}{kind}"),
             Self::Other(reason) => f.write_str(reason),
         }
     }
@@ -48,10 +44,7 @@ impl From<String> for Rejection {
             DISK_FULL => Self::DiskFull,
             LOG_LOST => Self::LogLost,
             UNFIT => Self::Unfit,
-            other => match other.strip_prefix(UNKNOWN_KIND).and_then(|kind| kind.parse().ok()) {
-                Some(kind) => Self::UnknownKind(kind),
-                None => Self::Other(text),
-            },
+            _ => Self::Other(text),
         }
     }
 }
@@ -61,14 +54,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_texts_that_released_nodes_exchange_never_change() {
+    fn the_texts_that_nodes_exchange_never_change() {
         let abandoned = "this node was declared lost with recover-quorum, and the cluster has continued without it";
         for (rejection, text) in [
             (Rejection::Abandoned, abandoned),
             (Rejection::DiskFull, "this node's disk is full"),
             (Rejection::LogLost, "this replica has lost part of its write-ahead log"),
             (Rejection::Unfit, "the node's disk is full or was recently slow, or its network is faulty"),
-            (Rejection::UnknownKind(12), "unknown frame kind 12"),
             (Rejection::Other("group 17 is not open on node1".to_owned()), "group 17 is not open on node1"),
         ] {
             assert_eq!(rejection.to_string(), text);

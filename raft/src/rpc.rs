@@ -430,7 +430,7 @@ fn certified<T>(request: &Request<T>) -> Option<u64> {
 async fn answer(groups: Arc<Groups>, cluster_id: Arc<str>, to: u64, frame: Frame) -> Frame {
     let result = match Kind::from_wire(frame.kind) {
         Some(kind) => groups.receive(&cluster_id, to, GroupId(frame.group), kind, &frame.body).await,
-        None => Err(Rejection::UnknownKind(frame.kind).to_string()),
+        None => Err(format!("unknown frame kind {}", frame.kind)),
     };
     let (kind, body) = match result {
         Ok(body) => (ANSWERED, body),
