@@ -72,6 +72,7 @@
 //! | `log_size` | how many bytes a log has |
 //! | `leader_commit` | the leader's commit index, as a lagging replica knows it |
 //! | `lost_entries` | copies whose disk lacks entries that they had |
+//! | `migrations` | reads what earlier releases have stored |
 //! | `log_loss` | replicas whose write-ahead log was deleted or cut short |
 //! | `seed` | a new replica starts from a state that was installed before it was opened |
 //! | `only_member` | a copy goes on without the others, which are lost |
@@ -141,6 +142,7 @@ pub mod machine;
 mod membership;
 pub mod memory_log;
 pub mod meter;
+mod migrations;
 mod network;
 mod only_member;
 mod openraft_errors;

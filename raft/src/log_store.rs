@@ -28,6 +28,7 @@ use crate::limits::{
 use crate::log_engine::{Done, LogEngine, LogOp};
 use crate::log_size::LogSize;
 use crate::meter::GroupMeter;
+use crate::migrations::decode_committed;
 use crate::peer::Peer;
 use crate::type_config::{C, CommittedLeader, Entry, LogId, Vote, command_bytes};
 use crate::watermark::{Watermark, Watermarks};
@@ -150,10 +151,9 @@ impl LogStore {
         let last = last.max(purged);
         // After a loss, the commit index may refer to entries that are gone.
         let stored = head.committed.filter(|_| head.loss.is_none());
-        let stored = stored.map(|bytes| LogId::decode_more::<Watermark>("committed position", &bytes));
-        let (committed, watermark) = stored.transpose()?.unzip();
+        let (committed, watermark) = stored.map(|bytes| decode_committed(&bytes)).transpose()?.unzip();
         let mut watermarks = Watermarks::default();
-        watermarks.offer(watermark.flatten().unwrap_or_default(), 0);
+        watermarks.offer(watermark.unwrap_or_default(), 0);
         // The commit index is written after the entries that it covers. If they are missing, the disk has lost the end
         // of the log, and perhaps a vote as well.
         if committed > last {

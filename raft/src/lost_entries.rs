@@ -1,7 +1,6 @@
 //! Finds copies that lack entries which they once had, and lets them catch up from the others.
 //!
-//! **A gap between state and log.** Early releases purged the log up to what was applied in memory, and a killed
-//! process lost that memory.
+//! **A gap between state and log.** The log has been purged beyond the last entry that the stored state contains.
 //!
 //! ```text
 //!  state ───────────┤        lost        ├── log ───────┤

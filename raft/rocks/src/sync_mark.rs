@@ -33,7 +33,7 @@ fn encode(number: u64) -> [u8; 16] {
     (u128::from(number) << 64 | u128::from(!number)).to_be_bytes()
 }
 
-/// The number in the mark of a database; 0 if there is no valid mark, as in the directories of earlier releases.
+/// The number in the mark of a database; 0 if there is no valid mark.
 pub(crate) fn read(database: &Path) -> io::Result<u64> {
     let path = path_beside(database);
     let bytes = match std::fs::read(&path) {
