@@ -20,7 +20,7 @@ pub(crate) fn decode<T: for<'a> Deserialize<'a>>(what: &str, bytes: &[u8]) -> st
     decode_more::<T, ()>(what, bytes).map(|(value, _)| value)
 }
 
-/// Decodes a pair. Older releases send only its first half.
+/// Decodes a value, and the optional one that follows it.
 pub(crate) fn decode_more<T, M>(what: &str, bytes: &[u8]) -> std::io::Result<(T, Option<M>)>
 where
     T: for<'a> Deserialize<'a>,
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_can_be_read_by_older_and_newer_releases() {
+    fn a_value_is_read_with_or_without_the_one_that_follows() {
         let whole = encode(&("append", Some(7_u64)));
         assert_eq!(decode::<String>("message", &whole).unwrap(), "append");
         assert_eq!(decode_more("message", &whole).unwrap(), ("append".to_owned(), Some(Some(7_u64))));

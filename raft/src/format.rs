@@ -73,7 +73,7 @@ pub(crate) mod layout {
     #[derive(Serialize, Deserialize)]
     pub(crate) struct SnapshotMeta {
         pub(super) position: Position,
-        /// Always empty. Released versions require it.
+        /// Always empty, but part of the format.
         pub(super) snapshot_id: String,
     }
 
@@ -88,7 +88,7 @@ pub(crate) mod layout {
     #[derive(Serialize, Deserialize)]
     pub(crate) enum AppendReply {
         Success,
-        /// No release sends this.
+        /// Never sent.
         Reserved(Option<LogId>),
         Conflict,
         HigherVote(Vote),
@@ -140,7 +140,7 @@ pub(crate) trait Format: Sized {
         Self::decode_more::<()>(what, bytes).map(|(value, _)| value)
     }
 
-    /// Also decodes the field that follows the value, which older releases do not write.
+    /// Also decodes the optional field that follows the value.
     fn decode_more<M: DeserializeOwned>(what: &str, bytes: &[u8]) -> io::Result<(Self, Option<M>)> {
         let (layout, more) = encoding::decode_more(what, bytes)?;
         let value = Self::from_layout(layout).map_err(|reason| encoding::invalid(what, &reason))?;

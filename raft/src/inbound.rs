@@ -126,7 +126,7 @@ impl RaftGroup {
                     // same.
                     self.contact().follow_leader(by);
                 }
-                // A leader of an earlier release can send this after a purge. Appending it would leave a gap in the log.
+                // Entries that do not follow the previous one would leave a gap in the log.
                 let next_index = request.prev_log_id.map_or(0, |prev| prev.index + 1);
                 if request.entries.first().is_some_and(|first| first.log_id.index != next_index) {
                     return Err(format!("the entries do not begin at index {next_index}"));

@@ -29,8 +29,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Whether a voter is only asked if it would take over. A leader of term 0 is outdated, so such a request changes nothing, and every
-/// release answers it.
+/// Whether a voter is only asked if it would take over. A leader of term 0 is outdated, so such a request changes nothing.
 pub(crate) fn is_question(request: &TransferLeaderRequest<C>) -> bool {
     request.from_leader().leader_id.term == 0
 }

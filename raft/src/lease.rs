@@ -79,7 +79,7 @@ pub(crate) struct Promise {
 }
 
 impl Promise {
-    /// The only one that release 0.4 knows.
+    /// Needs no mark in the log: every node assumes after a restart that it has given one.
     pub(crate) const SHORTEST: Self = Self { length_ms: PROMISE_MS };
     pub(crate) const LONGEST: Self = Self { length_ms: PROMISE_MS_MAX };
 

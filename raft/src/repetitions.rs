@@ -33,7 +33,7 @@ pub(crate) struct Repetition {
 
 impl Repetition {
     pub(crate) fn new(leader: u64, heartbeat: &[u8], promise: Option<Promise>) -> Self {
-        // Both sides must mean the same length. The shortest leaves the digest as release 0.4 computes it.
+        // Both sides must mean the same length. The formula is part of the protocol.
         let length = promise.map_or(0, |promise| promise.length_ms ^ Promise::SHORTEST.length_ms);
         Self { leader, digest: xxh3_128(heartbeat) ^ u128::from(length), has_promises: promise.is_some() }
     }

@@ -339,7 +339,7 @@ impl Transport for GrpcTransport {
         let traffic = sent.iter().map(|((_, lane), sent)| PeerTraffic {
             peer: sent.peer.clone(),
             lane: match lane {
-                // A label of a released metric.
+                // Dashboards and alerts select this label.
                 Lane::Heartbeat => "pulse",
                 Lane::Urgent => "urgent",
                 Lane::Bulk => "bulk",

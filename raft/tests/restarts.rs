@@ -72,8 +72,7 @@ async fn a_clean_stop_flushes_the_state() {
     sim.assert_no_faults();
 }
 
-/// Crashes a node, and leaves an older state on its disk than the log reaches back to. Early releases did that when
-/// they were killed.
+/// Crashes a node, and leaves an older state on its disk than the log reaches back to.
 async fn tear(sim: &mut Sim, at: usize, state: Kept) {
     assert!(sim.group(at).status().purged > state.0.len() as u64 + 50, "{:?}", sim.group(at).status());
     sim.crash(at).await;

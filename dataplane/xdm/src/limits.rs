@@ -57,8 +57,8 @@ pub const FIRST_WINDOW_BYTES: usize = 16 << 20;
 /// Longest single text, comment or tag of a document that comes in pieces, in bytes: each is in memory as a whole.
 pub const WINDOW_BYTES_MAX: usize = 64 << 20;
 
-/// [`WINDOW_BYTES_MAX`] for a document that is restored, in bytes: updates and earlier releases stored longer values, but
-/// no document is larger than this.
+/// [`WINDOW_BYTES_MAX`] for a document that is restored, in bytes: updates can store longer values, but no document is
+/// larger than this.
 pub const RESTORED_WINDOW_BYTES_MAX: usize = 1 << 30;
 
 /// Names that a parser remembers of a document that comes in pieces, in names: objects may have numbers of things as their keys.

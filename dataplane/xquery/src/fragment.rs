@@ -108,7 +108,7 @@ impl Fragment {
     }
 
     /// The same fragment over only those documents whose text at `path` is the value of [`key_variable`]. The condition is
-    /// ordinary XQuery, so shards of any release run it, with their indexes and columns.
+    /// ordinary XQuery, so shards run it with their indexes and columns.
     #[must_use]
     pub fn restricted_to_key(&self, path: &KeyPath) -> Self {
         let value = format!("string({})", path.expression());

@@ -18,7 +18,7 @@ pub struct Certificate {
     pub ends_ms: u64,
     /// Its DNS names and IP addresses, sorted.
     pub hosts: Vec<String>,
-    /// When its user was added, in milliseconds since 1970. Certificates of releases up to 0.6.0 do not say.
+    /// When its user was added, in milliseconds since 1970. Certificates that the previous release has issued do not say.
     pub user_since_ms: Option<u64>,
 }
 

@@ -141,7 +141,7 @@ bugs! {
     LeaseOnRuntimeClock = "lease-on-runtime-clock",
     /// A voter gives a promise while its vote for another candidate waits for the disk.
     PromiseWhileVoting = "promise-while-voting",
-    /// An answer without a promise, such as that of an earlier release, renews the lease.
+    /// An answer without a promise renews the lease.
     LeaseFromOldAnswer = "lease-from-old-answer",
     /// A voter renews its promises for a repeated heartbeat, although it has since voted for another leader.
     RenewAfterVote = "renew-after-vote",

@@ -1,8 +1,7 @@
 //! The parts of the configuration that come from PhoenixmlDb for .NET: the sections `storage`, `logging`, `query` and
 //! `indexing`, and the LMDB environment variables.
 //!
-//! Earlier releases accepted any content in these sections, so an unknown key or an invalid value causes a warning
-//! rather than an error.
+//! A file of that product must start a node, so an unknown key or an invalid value causes a warning rather than an error.
 
 use super::error::ConfigError;
 use super::file::FileConfig;
@@ -24,8 +23,8 @@ pub(super) fn variable_warnings() -> impl Iterator<Item = String> {
     LMDB_VARIABLES.into_iter().filter(is_set).map(|name| format!("{name} has no effect"))
 }
 
-/// Chooses between `storage.path` and the default data directory. Earlier releases ignored the key, so a node that
-/// already lives in the default directory stays there instead of starting empty.
+/// Chooses between `storage.path` and the default data directory. A node that already lives in the default directory stays
+/// there instead of starting empty.
 pub(super) fn data_directory(storage_path: &Path, default: PathBuf, warnings: &mut Vec<String>) -> PathBuf {
     let has_node = |directory: &Path| directory.join("node.json").exists();
     let is_prepared = |directory: &Path| has_node(directory) || directory.join(INTENT_FILE).exists();

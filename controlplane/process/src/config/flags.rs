@@ -89,8 +89,8 @@ pub struct NodeFlags {
     /// Confirm every strong read with a quorum instead of relying on leader leases, for machines with unreliable clocks
     #[arg(long, env = "PHOENIXMLDB_NO_READ_LEASE", hide_env_values = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub no_read_lease: bool,
-    // It has no key in the configuration file, where it would keep an earlier release from starting after a rollback.
-    /// Keep upgrades reversible until phoenixmldb-cluster finalize; prefer the variable, which earlier versions ignore
+    // It has no key in the configuration file, where it would keep the previous release from starting after a rollback.
+    /// Keep upgrades reversible until phoenixmldb-cluster finalize
     #[arg(long, env = "PHOENIXMLDB_HOLD_GENERATION", hide_env_values = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub hold_generation: bool,
     #[command(flatten)]

@@ -230,14 +230,14 @@ mod tests {
 
     #[test]
     fn wrong_dates_are_replaced_once_the_clock_is_confirmed() {
-        let legacy = Certificate { begins_ms: NOW_MS + 7 * 3_600_000, ..issued(0, 0) };
+        let ahead = Certificate { begins_ms: NOW_MS + 7 * 3_600_000, ..issued(0, 0) };
         let cases = [
             ("new", issued(0, CERTIFICATE_MS), false, false),
             ("older than a month", issued(-31, CERTIFICATE_MS), false, true),
             ("expired", issued(-400, CERTIFICATE_MS), true, true),
             ("not yet valid", issued(730, CERTIFICATE_MS), false, true),
             ("valid for too long", issued(100, CERTIFICATE_MS), false, true),
-            ("issued hours ahead by an earlier release", legacy, false, true),
+            ("valid only in a few hours", ahead, false, true),
         ];
         for (what, certificate, unconfirmed, confirmed) in cases {
             assert_eq!(is_due(&certificate, NOW_MS, false), unconfirmed, "{what}");

@@ -48,7 +48,7 @@ pub struct ParseOptions {
     /// can make that several times its text. `None`: it is not measured.
     pub serialized_bytes_max: Option<usize>,
     /// The text is that of a stored document, which is restored. The limits on nesting, attributes and single values,
-    /// and the rules of well-formedness that updates or earlier releases did not enforce, do not apply to it.
+    /// and the rules of well-formedness that a stored document may break, do not apply to it.
     pub is_restored: bool,
     /// The document type declaration is that of a stored document, so its unused attribute defaults are not checked.
     pub has_stored_doctype: bool,

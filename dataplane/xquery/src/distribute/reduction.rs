@@ -9,8 +9,7 @@
 //! | `first N` | sorted tuples, of whose items the coordinator keeps the first N | may send the tuples with those |
 //! | `first N` | items that are not sorted, of which the coordinator keeps the first N | may stop after N items |
 //!
-//! Any shard may as well run the fragment on each document and send everything. Those of the first releases do, because
-//! XQuery ignores pragmas that it does not know.
+//! Any shard may as well run the fragment on each document and send everything, so the pragma never changes a result.
 
 use super::combine::Sorting;
 use super::variables::FRAGMENT_NAMESPACE;

@@ -34,7 +34,7 @@ struct Reader<'a> {
 
 /// Reads a search, which may have been joined with options. Returns it with its texts. Error: FTST0001.
 pub fn parse(text: &str) -> Result<(Selection, Vec<Vec<String>>)> {
-    // Earlier releases knew only straight quotes, and what they accepted must not become an error.
+    // An unmatched typographic quote in a search box must not become an error.
     parse_with(text, &QUOTES).or_else(|error| parse_with(text, &['"']).map_err(|_| error))
 }
 
