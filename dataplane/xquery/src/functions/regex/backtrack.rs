@@ -3,7 +3,7 @@
 //! specification.
 //!
 //! Continuations are a linked list on the stack. Every step is charged to the query's budget and the depth is bounded,
-//! so that neither time nor stack can be exhausted.
+//! so that neither time nor stack can be exhausted. `fancy-regex` cannot stop a match when its query is canceled or times out.
 
 use super::Captures;
 use super::parse::{Flags, Node, RegexError};
