@@ -1,6 +1,6 @@
 //! Every reason why a node does not start or has to end, with what to type next.
 
-use crate::config::Origin;
+use phoenixmldb_config::Origin;
 use phoenixmldb_tls::TlsError;
 use phoenixmldb_types::{NodeName, shell};
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! What every node's process needs, whatever its roles: configuration, data directory, ports and readiness.
+//! What every node's process needs, whatever its roles: data directory, ports and readiness.
 //!
 //! ```text
 //!  phoenixmldb-controller ─┐                                 ┌─ controlplane/controller: the control group
@@ -12,7 +12,6 @@
 //! | `find_cluster`, `duplicate_check`, `greet` | greets peers until the node has a cluster; ends one of two processes with the same identity |
 //! | `upgrade_window` | refuses to run beside a release that is too old |
 //! | [`forming`] | greetings, and what is decided from them; pure |
-//! | [`config`] | flags, environment and file |
 //! | [`data_dir`], [`descriptors`], [`signals`], [`program`] | the folder; file descriptors; SIGTERM; log, errors and exit codes |
 //! | `json_log`, `log_queue` | fatal errors and panics as JSON; a log that cannot block the node |
 //! | `predecessor` | waits for the lock and the ports of a process that was just killed |
@@ -39,7 +38,6 @@
 mod audit;
 mod ballast;
 mod catch_up;
-pub mod config;
 pub mod corruption;
 pub mod data_dir;
 pub mod descriptors;
@@ -80,7 +78,7 @@ pub use error::StartError;
 pub use phoenixmldb_controller::link::Link;
 pub use process::Process;
 
-/// A random key for [`config::CallerRules`] of a server that admits only the process which has started it.
+/// A random key for [`phoenixmldb_config::CallerRules`] of a server that admits only the process which has started it.
 #[must_use]
 pub fn new_private_key() -> String {
     gate::keys::new_key().2

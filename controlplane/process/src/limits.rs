@@ -129,13 +129,6 @@ pub const HAND_OVER_MS_MAX: u64 = 3_000;
 /// heartbeats.
 pub const CORRUPTION_REPORT_MS_MAX: u64 = 1_500;
 
-/// Default of `--shutdown-timeout`, in milliseconds: the default grace period of Kubernetes.
-pub const SHUTDOWN_TIMEOUT_MS_DEFAULT: u64 = 30_000;
-
-/// Longest `--drain-delay`, in milliseconds: several times the slowest health checks of load balancers, so a longer one
-/// is a mistaken unit.
-pub const DRAIN_DELAY_MS_MAX: u64 = 600_000;
-
 /// Part of the shutdown timeout that is reserved for the last heartbeat, the calls of other nodes and the final flush, in
 /// milliseconds. A short timeout reserves a quarter instead.
 pub const SHUTDOWN_RESERVE_MS_MAX: u64 = 2_000;
@@ -251,9 +244,6 @@ pub const SERVICE_STATUS_MS: u64 = 500;
 /// Time between two checks for a join token in a directory, in milliseconds: an operator waits for the node to join.
 pub const JOIN_TOKEN_POLL_MS: u64 = 1_000;
 
-/// Most additional names in a node's certificate, in names: the certificate is sent in every handshake.
-pub const TLS_NAMES_MAX: usize = 64;
-
 /// Most calls in progress on one multiplexed stream, in calls. Further ones wait in the stream, as they would for a free
 /// stream of a connection.
 pub const MULTIPLEXED_CALLS_MAX: usize = 512;
@@ -301,12 +291,6 @@ pub const CONNECTIONS_PER_PEER_MAX: u64 = 14;
 
 /// Updates in a row that may leave out the shards, in updates. Their figures are then at most a minute old.
 pub const PARTIAL_VIEWS_MAX: u32 = 30;
-
-/// Most cores, threads or jobs that the configuration may ask for, in threads: more than any machine has.
-pub const CONFIGURED_THREADS_MAX: usize = 1_024;
-
-/// Smallest cache that the configuration may ask for, in bytes: a lower figure has probably lost its unit.
-pub const CACHE_BYTES_MIN: u64 = 1 << 20;
 
 /// How often the addresses of the members are looked up, in milliseconds: a host that has taken over the former address of
 /// a member is trusted for this long at most.

@@ -6,7 +6,6 @@
 //! ```
 
 use crate::catch_up;
-use crate::config::{Given, Origin, ProcessConfig, check_settings};
 use crate::corruption::Corruption;
 use crate::data_dir::{DataDir, new_boot_id};
 use crate::descriptors::Descriptors;
@@ -49,6 +48,7 @@ use crate::view::View;
 use axum::Router;
 use futures::FutureExt;
 use futures::future::OptionFuture;
+use phoenixmldb_config::{Given, Origin, ProcessConfig, check_settings};
 use phoenixmldb_controller::ControllerConfig;
 use phoenixmldb_controller::link::{
     ClientConfig, ControlClient, Link, LinkConfig, OwnController, follow_settings, tuning, votes,

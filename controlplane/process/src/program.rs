@@ -1,12 +1,12 @@
 //! What the `main` functions of both server programs share: the log, errors on the terminal, and the exit code.
 
-use crate::config::{LogConfig, LogFormat};
 use crate::corruption::{Corruption, is_corruption};
 use crate::error::{StartError, storage_help};
 use crate::json_log;
 use crate::log_queue::{LogQueue, queue_standard_error, standard_error};
 use crate::signals::end;
 use clap::{ArgMatches, Command};
+use phoenixmldb_config::{LogConfig, LogFormat};
 use phoenixmldb_raft::Fatal;
 use phoenixmldb_types::panic_message::panic_message;
 use phoenixmldb_usage::NothingToRun;

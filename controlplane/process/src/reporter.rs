@@ -1,6 +1,5 @@
 //! What the process puts into its heartbeats, and how its readiness follows its registration.
 
-use crate::config::Given;
 use crate::corruption::Corruption;
 use crate::readiness::{Milestone, Readiness};
 use crate::recent::Recent;
@@ -9,6 +8,7 @@ use crate::security::node_security::NodeSecurity;
 use crate::security::proposed_hosts::ProposedHosts;
 use crate::shortages::Shortages;
 use parking_lot::Mutex;
+use phoenixmldb_config::Given;
 use phoenixmldb_controller::link::{NodeReport, Registration, Reporter};
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest};

@@ -1,11 +1,11 @@
 //! A process that has only the controller role, from its start to its end.
 
-use crate::config::ProcessConfig;
 use crate::error::StartError;
 use crate::process::{DataRole, Process};
 use crate::program::end_on_fatal;
 use crate::reporter::no_load;
 use crate::signals::Signals;
+use phoenixmldb_config::ProcessConfig;
 use phoenixmldb_types::boxed;
 
 /// Runs until a signal asks it to stop. Error: it cannot start, or has to end.

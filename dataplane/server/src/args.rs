@@ -4,12 +4,12 @@ use crate::backups::BackupConfig;
 use clap::builder::BoolishValueParser;
 use clap::{ArgMatches, Args, Parser, Subcommand};
 use phoenixmldb_backup::worker::Destinations;
-use phoenixmldb_node::limits::SLOW_QUERY_MS_DEFAULT;
-use phoenixmldb_node::rpc::QueryLimits;
-use phoenixmldb_process::config::{
+use phoenixmldb_config::{
     ConfigError, ConfigVerb, FileConfig, LogConfig, NodeFlags, NodeRole, ProcessConfig, Resources, Row, Sources,
     TlsConfig, add_recorded, peers, slow_query_ms, txn_max_bytes,
 };
+use phoenixmldb_node::limits::SLOW_QUERY_MS_DEFAULT;
+use phoenixmldb_node::rpc::QueryLimits;
 use phoenixmldb_runtime::limits::ASSUMED_MEMORY_BYTES;
 use phoenixmldb_runtime::sizing::{Machine, Overrides, Sizing, available_cores};
 use phoenixmldb_types::clock::SystemClock;

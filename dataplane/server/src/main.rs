@@ -19,7 +19,7 @@ use phoenixmldb_process::process::DataRole;
 use phoenixmldb_process::program::{check_processor, end_on_fatal, finish, parse_args, print_error, start_log};
 use phoenixmldb_process::reporter::{DataReport, RepairReport};
 use phoenixmldb_process::signals::Signals;
-use phoenixmldb_process::{Process, StartError, config, standalone};
+use phoenixmldb_process::{Process, StartError, standalone};
 use phoenixmldb_runtime::sizing::Sizing;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ fn main() -> ExitCode {
     }
     if let Some(Verb::Config(verb)) = &program.verb {
         let shown = matches.subcommand_matches("config").and_then(|config| config.subcommand_matches("show"));
-        return match config::run(verb, |flags| flags.rows(shown.unwrap_or(&matches))) {
+        return match phoenixmldb_config::run(verb, |flags| flags.rows(shown.unwrap_or(&matches))) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => refused(&error),
         };
@@ -85,7 +85,7 @@ fn main() -> ExitCode {
 }
 
 /// Prints the error of a wrong command line, environment or file.
-fn refused(error: &config::ConfigError) -> ExitCode {
+fn refused(error: &phoenixmldb_config::ConfigError) -> ExitCode {
     print_error(PROGRAM, &error.to_string(), "");
     ExitCode::from(2)
 }

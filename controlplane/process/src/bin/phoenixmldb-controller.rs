@@ -1,8 +1,8 @@
 //! `phoenixmldb-controller`: a node that has only the controller role, and no documents.
 
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
-use phoenixmldb_process::config::{
-    self, ConfigError, ConfigVerb, FileConfig, NodeFlags, ProcessConfig, Row, Sources, TlsConfig, add_recorded,
+use phoenixmldb_config::{
+    ConfigError, ConfigVerb, FileConfig, NodeFlags, ProcessConfig, Row, Sources, TlsConfig, add_recorded,
 };
 use phoenixmldb_process::program::{check_processor, finish, parse_args, print_error, start_log};
 use phoenixmldb_process::signals::Signals;
@@ -179,7 +179,7 @@ fn main() -> ExitCode {
     }
     if let Some(Verb::Config(verb)) = &program.verb {
         let shown = matches.subcommand_matches("config").and_then(|config| config.subcommand_matches("show"));
-        return match config::run(verb, |flags| flags.rows(shown.unwrap_or(&matches))) {
+        return match phoenixmldb_config::run(verb, |flags| flags.rows(shown.unwrap_or(&matches))) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => refused(&error),
         };

@@ -35,7 +35,6 @@ mod standing;
 mod streams;
 
 use crate::audit::AuditLog;
-use crate::config::{CallerRules, ProcessConfig};
 use crate::ports::http::is_grpc;
 use crate::security::node_security::NodeSecurity;
 use crate::security::proposed_hosts::ProposedHosts;
@@ -47,6 +46,7 @@ use axum::response::{IntoResponse, Response};
 use hosts::Hosts;
 use phoenixmldb_access::audit::Entry;
 use phoenixmldb_access::{Call, Caller, Denied, EndpointCall, Need, Permission, Permissions};
+use phoenixmldb_config::{CallerRules, ProcessConfig};
 use phoenixmldb_controller::link::Link;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::RefusedCall;

@@ -6,6 +6,7 @@ use argon2::Argon2;
 use argon2::password_hash::PasswordVerifier;
 use argon2::password_hash::phc::PasswordHash;
 use phoenixmldb_access::password;
+use phoenixmldb_config::{HashKind, hash_kind};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_types::Code;
 use phoenixmldb_types::access::Hidden;
@@ -13,48 +14,22 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// Highest cost of a bcrypt hash: each step doubles the time, and 14 takes a second.
-const BCRYPT_COST_MAX: u32 = 14;
-
-/// Highest costs of an argon2 hash from a file or a backup: five times the memory of ours, in KiB, and five times the passes.
-const ARGON2_KIB_MAX: u32 = 100 << 10;
-const ARGON2_PASSES_MAX: u32 = 10;
-
 /// Computes hashes, a few at a time.
 pub(crate) struct Hashing {
     at_work: Arc<Semaphore>,
     admitted: Semaphore,
 }
 
-/// What kind of hash a text is.
-enum Kind {
-    Argon2,
-    /// Of the original product.
-    Bcrypt,
-}
-
-fn kind(hash: &str) -> Option<Kind> {
-    if hash.starts_with("$argon2id$") {
-        let costs = argon2::Params::try_from(&PasswordHash::new(hash).ok()?).ok()?;
-        let is_bounded = costs.m_cost() <= ARGON2_KIB_MAX && costs.t_cost() <= ARGON2_PASSES_MAX;
-        return is_bounded.then_some(Kind::Argon2);
-    }
-    let rest = ["$2a$", "$2b$", "$2y$"].iter().find_map(|beginning| hash.strip_prefix(beginning))?;
-    let (cost, digest) = rest.split_once('$')?;
-    let cost: u32 = cost.parse().ok()?;
-    ((4..=BCRYPT_COST_MAX).contains(&cost) && digest.len() == 53).then_some(Kind::Bcrypt)
-}
-
 /// Whether passwords can be compared with this text.
 pub(crate) fn is_hash(text: &str) -> bool {
-    kind(text).is_some()
+    hash_kind(text).is_some()
 }
 
 fn fits(password: &str, hash: &str) -> bool {
-    match kind(hash) {
-        Some(Kind::Argon2) => PasswordHash::new(hash)
+    match hash_kind(hash) {
+        Some(HashKind::Argon2) => PasswordHash::new(hash)
             .is_ok_and(|hash| Argon2::default().verify_password(password.as_bytes(), &hash).is_ok()),
-        Some(Kind::Bcrypt) => bcrypt::verify(password, hash).unwrap_or(false),
+        Some(HashKind::Bcrypt) => bcrypt::verify(password, hash).unwrap_or(false),
         None => false,
     }
 }
@@ -143,7 +118,7 @@ mod tests {
             &password::hash("correct horse").unwrap().replace("m=19456", "m=16000000"),
             &password::hash("correct horse").unwrap().replace("t=2", "t=4000000"),
         ] {
-            assert!(kind(wrong).is_none() && !fits("secret", wrong), "{wrong}");
+            assert!(hash_kind(wrong).is_none() && !fits("secret", wrong), "{wrong}");
         }
     }
 

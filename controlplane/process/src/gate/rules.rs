@@ -1,7 +1,7 @@
 //! What the gate decides before it knows who calls: by the call, the connection, and the rules of this node.
 
-use crate::config::CallerRules;
 use phoenixmldb_access::{Need, Permission, need};
+use phoenixmldb_config::CallerRules;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_types::{Code, Connection, Identity};
 

@@ -10,8 +10,8 @@
 //! node whose peers are given by address therefore tells them an address too.
 
 use super::port::is_any;
-use crate::config::ProcessConfig;
 use crate::error::StartError;
+use phoenixmldb_config::ProcessConfig;
 use phoenixmldb_types::intent::peer_address;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 

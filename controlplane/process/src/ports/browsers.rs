@@ -6,10 +6,10 @@
 //! | DNS rebinding | without TLS or verified credentials, `Host` must be an IP address or a known name |
 //! | scripts in stored content | responses are sandboxed, except for the console and on `http.appHosts` |
 
-use crate::config::HttpRules;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use phoenixmldb_config::HttpRules;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_types::{Access, Code, Connection};
 use std::net::IpAddr;

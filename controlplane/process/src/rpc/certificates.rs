@@ -6,7 +6,7 @@ use crate::forming::greeting::hello_to_wire;
 use crate::greet::hello_with;
 use crate::security::admission;
 use crate::security::signer::host;
-use crate::security::tls_names::tls_names;
+use phoenixmldb_config::tls_names;
 use phoenixmldb_controller::Controller;
 use phoenixmldb_controller::peers::{Dialer, PlainDialer, TcpDialer};
 use phoenixmldb_controller::service::{CertificateAuthority, proven};

@@ -1,8 +1,8 @@
 //! Passes the metrics and the configuration of one node to another, which relays them to `doctor`, `secure` and
 //! `support-bundle`.
 
-use crate::config::{Origin, Row};
 use crate::ports::http::Scrape;
+use phoenixmldb_config::{Origin, Row};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{GetNodeMetricsResponse, NodeSetting};
 use phoenixmldb_proto::internal::metrics_service_client::MetricsServiceClient;

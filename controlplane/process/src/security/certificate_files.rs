@@ -2,9 +2,9 @@
 //! changed: a renewed certificate needs no restart. A pair that cannot be used leaves the old one in place.
 
 use super::node_security::NodeSecurity;
-use crate::config::TlsConfig;
 use crate::limits::{CERTIFICATE_LOOK_MS, CERTIFICATE_WARN_MS};
 use crate::service_manager::Reloads;
+use phoenixmldb_config::TlsConfig;
 use phoenixmldb_tls::{Pair, TlsError};
 use phoenixmldb_types::clock::Clock;
 use std::path::PathBuf;

@@ -1,9 +1,9 @@
 //! Gives a cluster without users those of the configuration file. All nodes may have the same file: what one of them has done
 //! already changes nothing. Logins are required as soon as there is an admin, so that the cluster never stays half open.
 
-use crate::config::GivenAccess;
 use crate::gate::keys::random;
 use crate::limits::CERTIFICATE_RETRY_MS;
+use phoenixmldb_config::GivenAccess;
 use phoenixmldb_controller::link::ControlClient;
 use phoenixmldb_state::AccessChange;
 use phoenixmldb_types::access::Hidden;

@@ -19,5 +19,4 @@ pub(crate) mod proposed_hosts;
 pub(crate) mod secure_with;
 pub mod signer;
 pub(crate) mod tls_folder;
-pub(crate) mod tls_names;
 pub(crate) mod user_reset;

@@ -1,9 +1,9 @@
 //! What a node asks of the callers of its client port, beyond what the cluster asks, and what it writes down about them.
 
-use super::error::{ConfigError, wrong};
-use super::http::HttpRules;
-use super::proxies::trusted_proxy;
-use super::section::Section;
+use crate::error::{ConfigError, wrong};
+use crate::http::HttpRules;
+use crate::proxies::trusted_proxy;
+use crate::section::Section;
 use clap::builder::BoolishValueParser;
 use phoenixmldb_types::Network;
 use phoenixmldb_types::access::Hidden;
@@ -58,13 +58,13 @@ pub struct CallerRules {
     pub http: HttpRules,
 }
 
-pub(super) fn switch(section: &mut Section<'_>, key: &'static str) -> Result<bool, ConfigError> {
+pub(crate) fn switch(section: &mut Section<'_>, key: &'static str) -> Result<bool, ConfigError> {
     Ok(section.get(key, "true or false", Value::as_bool)?.unwrap_or(false))
 }
 
 impl CallerRules {
     /// Reads its keys of the section `server`.
-    pub(super) fn read_server(&mut self, server: &mut Section<'_>) -> Result<(), ConfigError> {
+    pub(crate) fn read_server(&mut self, server: &mut Section<'_>) -> Result<(), ConfigError> {
         self.require_auth = switch(server, "requireAuth")?;
         self.secure_with = server.text("secureWith", |text| Ok(PathBuf::from(text)))?;
         self.allow_plain_passwords = switch(server, "allowPlainPasswords")?;
@@ -81,7 +81,7 @@ impl CallerRules {
         }
     }
 
-    pub(super) fn read_audit(&mut self, audit: &mut Section<'_>) -> Result<(), ConfigError> {
+    pub(crate) fn read_audit(&mut self, audit: &mut Section<'_>) -> Result<(), ConfigError> {
         (self.audit_reads, self.audit_writes) = (switch(audit, "reads")?, switch(audit, "writes")?);
         Ok(())
     }

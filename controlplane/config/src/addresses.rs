@@ -1,14 +1,14 @@
 //! Addresses of other nodes, as flags and the file list them.
 
-use super::error::{ConfigError, wrong};
-use super::section::Section;
+use crate::error::{ConfigError, wrong};
+use crate::section::Section;
 use phoenixmldb_types::NodeName;
 use phoenixmldb_types::intent::{PEER_PORT_DEFAULT, peer_address};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Checks a host with or without a port. Error: the broken rule.
-pub(super) fn address(text: &str) -> Result<String, String> {
+pub(crate) fn address(text: &str) -> Result<String, String> {
     peer_address(text, PEER_PORT_DEFAULT).map(|_| text.to_owned())
 }
 
@@ -30,7 +30,7 @@ pub fn peers(flag: &str, given: &[String]) -> Result<(Vec<String>, Vec<String>),
 
 /// Reads a list of the file. Its entries are addresses, or objects with the address and the name of a node. Returns the
 /// addresses, and the names by address.
-pub(super) fn read_peers(
+pub(crate) fn read_peers(
     path: &str,
     value: &Value,
     own: Option<&NodeName>,

@@ -3,10 +3,10 @@
 //!
 //! A file of that product must start a node, so an unknown key or an invalid value causes a warning rather than an error.
 
-use super::error::ConfigError;
-use super::file::FileConfig;
-use super::log::{LogFormat, log_level};
-use super::section::Section;
+use crate::error::ConfigError;
+use crate::file::FileConfig;
+use crate::log::{LogFormat, log_level};
+use crate::section::Section;
 use phoenixmldb_types::intent::INTENT_FILE;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_MAX;
 use phoenixmldb_types::units;
@@ -17,7 +17,7 @@ use std::time::Duration;
 const LMDB_VARIABLES: [&str; 2] = ["PHOENIXMLDB_MAP_SIZE", "PHOENIXMLDB_MAX_READERS"];
 
 /// Warnings for the LMDB environment variables that are set.
-pub(super) fn variable_warnings() -> impl Iterator<Item = String> {
+pub(crate) fn variable_warnings() -> impl Iterator<Item = String> {
     // Docker Compose passes an unset variable as an empty string.
     let is_set = |name: &&str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     LMDB_VARIABLES.into_iter().filter(is_set).map(|name| format!("{name} has no effect"))
@@ -25,7 +25,7 @@ pub(super) fn variable_warnings() -> impl Iterator<Item = String> {
 
 /// Chooses between `storage.path` and the default data directory. A node that already lives in the default directory stays
 /// there instead of starting empty.
-pub(super) fn data_directory(storage_path: &Path, default: PathBuf, warnings: &mut Vec<String>) -> PathBuf {
+pub(crate) fn data_directory(storage_path: &Path, default: PathBuf, warnings: &mut Vec<String>) -> PathBuf {
     let has_node = |directory: &Path| directory.join("node.json").exists();
     let is_prepared = |directory: &Path| has_node(directory) || directory.join(INTENT_FILE).exists();
     if has_node(storage_path) || !is_prepared(&default) || (is_prepared(storage_path) && !has_node(&default)) {
@@ -58,7 +58,7 @@ fn sync_mode(text: &str) -> Result<(), String> {
 
 impl FileConfig {
     /// Reads the four sections. Call it after `server`, whose keys take precedence.
-    pub(super) fn read_dotnet_sections(&mut self, root: &mut Section<'_>) {
+    pub(crate) fn read_dotnet_sections(&mut self, root: &mut Section<'_>) {
         self.read_leniently(root, "storage", |config, section| {
             config.storage_path = config.valid(section.text("path", path));
             config.valid(section.text("syncMode", sync_mode));

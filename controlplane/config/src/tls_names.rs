@@ -25,7 +25,7 @@ pub(crate) fn tls_name(text: &str) -> Result<String, String> {
     Err("expected a DNS name or an IP address without a port or wildcard, such as db.example.com".to_owned())
 }
 
-pub(crate) fn tls_names(texts: &[String]) -> Result<Vec<String>, String> {
+pub fn tls_names(texts: &[String]) -> Result<Vec<String>, String> {
     if texts.len() > TLS_NAMES_MAX {
         return Err(format!("{} names are too many; specify at most {TLS_NAMES_MAX}", texts.len()));
     }

@@ -1,8 +1,8 @@
 //! Overrides of what a data node derives from its cores and memory.
 
-use super::error::ConfigError;
-use super::section::Section;
+use crate::error::ConfigError;
 use crate::limits::{CACHE_BYTES_MIN, CONFIGURED_THREADS_MAX};
+use crate::section::Section;
 use phoenixmldb_types::units;
 
 /// `None`: the node derives the value.
@@ -39,7 +39,7 @@ fn cache_bytes(text: &str) -> Result<u64, String> {
 }
 
 impl Resources {
-    pub(super) fn read(section: &mut Section<'_>) -> Result<Self, ConfigError> {
+    pub(crate) fn read(section: &mut Section<'_>) -> Result<Self, ConfigError> {
         Ok(Self {
             cores: section.text("cores", count)?,
             raft_threads: section.text("raftThreads", count)?,

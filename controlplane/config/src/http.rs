@@ -1,7 +1,7 @@
 //! The `http` settings: which host names and web origins may use the HTTP API.
 
-use super::error::{ConfigError, wrong};
-use super::section::Section;
+use crate::error::{ConfigError, wrong};
+use crate::section::Section;
 use phoenixmldb_types::connection::normalize_origin;
 
 /// A flag replaces the list in the file.
@@ -45,7 +45,7 @@ fn list(
 }
 
 impl HttpRules {
-    pub(super) fn read(section: &mut Section<'_>) -> Result<Self, ConfigError> {
+    pub(crate) fn read(section: &mut Section<'_>) -> Result<Self, ConfigError> {
         Ok(Self {
             http_hosts: list(section, "hosts", host)?,
             http_cors_origins: list(section, "corsOrigins", origin)?,
@@ -53,7 +53,7 @@ impl HttpRules {
         })
     }
 
-    pub(super) fn over(&self, file: &Self) -> Self {
+    pub(crate) fn over(&self, file: &Self) -> Self {
         let choose = |flag: &[String], file: &[String]| if flag.is_empty() { file.to_vec() } else { flag.to_vec() };
         Self {
             http_hosts: choose(&self.http_hosts, &file.http_hosts),

@@ -1,6 +1,6 @@
 //! The settings of the cluster on the command line: one flag for each row of [`SETTINGS`].
 
-use super::error::{ConfigError, wrong};
+use crate::error::{ConfigError, wrong};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser, ValueParser};
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, value_parser};
 use phoenixmldb_raft::limits::PURGE_MARGIN_ENTRIES;
@@ -53,7 +53,7 @@ impl FromArgMatches for SettingFlags {
 
 impl SettingFlags {
     /// Puts what the flags say in place of these settings. Error: names the flag.
-    pub(super) fn apply(&self, settings: &mut Settings) -> Result<(), ConfigError> {
+    pub(crate) fn apply(&self, settings: &mut Settings) -> Result<(), ConfigError> {
         for setting in SETTINGS {
             if let Some(text) = self.0.get(setting.flag) {
                 setting.set(settings, text).map_err(|rule| wrong(format!("--{}", setting.flag), rule))?;
@@ -69,7 +69,7 @@ pub fn check_settings(settings: &Settings) -> Result<(), ConfigError> {
 }
 
 /// Warnings about settings that are allowed and may surprise.
-pub(super) fn notes(settings: &Settings) -> impl Iterator<Item = String> {
+pub(crate) fn notes(settings: &Settings) -> impl Iterator<Item = String> {
     let copies = settings.replication_factor;
     let even = copies
         .is_multiple_of(2)

@@ -1,8 +1,8 @@
 //! `config show` and `config validate` of both server programs.
 
-use super::error::ConfigError;
-use super::file::FileConfig;
-use super::sources::{Origin, Row};
+use crate::error::ConfigError;
+use crate::file::FileConfig;
+use crate::sources::{Origin, Row};
 use phoenixmldb_state::settings::shown;
 use phoenixmldb_types::ClusterMap;
 use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE};

@@ -10,6 +10,6 @@ pub struct ConfigError {
     pub rule: String,
 }
 
-pub(super) fn wrong(what: impl Into<String>, rule: impl std::fmt::Display) -> ConfigError {
+pub(crate) fn wrong(what: impl Into<String>, rule: impl std::fmt::Display) -> ConfigError {
     ConfigError { what: what.into(), rule: rule.to_string() }
 }

@@ -1,33 +1,33 @@
 //! Reads one object of the configuration file. Keys that the reader does not know are errors.
 
-use super::error::{ConfigError, wrong};
+use crate::error::{ConfigError, wrong};
 use serde_json::{Map, Value};
 
-pub(super) struct Section<'a> {
-    pub(super) path: String,
-    pub(super) object: &'a Map<String, Value>,
+pub(crate) struct Section<'a> {
+    pub(crate) path: String,
+    pub(crate) object: &'a Map<String, Value>,
     /// The keys that were asked for so far.
     known: Vec<&'static str>,
 }
 
 impl<'a> Section<'a> {
-    pub(super) fn new(path: &str, value: &'a Value) -> Result<Self, ConfigError> {
+    pub(crate) fn new(path: &str, value: &'a Value) -> Result<Self, ConfigError> {
         let name = if path.is_empty() { "top level" } else { path };
         let object = value.as_object().ok_or_else(|| wrong(name, "must be an object"))?;
         Ok(Self { path: path.to_owned(), object, known: Vec::new() })
     }
 
-    pub(super) fn key(&mut self, key: &'static str) -> (String, Option<&'a Value>) {
+    pub(crate) fn key(&mut self, key: &'static str) -> (String, Option<&'a Value>) {
         self.known.push(key);
         let path = if self.path.is_empty() { key.to_owned() } else { format!("{}.{key}", self.path) };
         (path, self.object.get(key))
     }
 
-    pub(super) fn knows(&self, key: &str) -> bool {
+    pub(crate) fn knows(&self, key: &str) -> bool {
         self.known.contains(&key)
     }
 
-    pub(super) fn get<T>(
+    pub(crate) fn get<T>(
         &mut self,
         key: &'static str,
         what: &str,
@@ -38,7 +38,7 @@ impl<'a> Section<'a> {
         read(value).map(Some).ok_or_else(|| wrong(path, format!("{value} is not {what}")))
     }
 
-    pub(super) fn text<T>(
+    pub(crate) fn text<T>(
         &mut self,
         key: &'static str,
         read: impl FnOnce(&str) -> Result<T, String>,
@@ -54,17 +54,17 @@ impl<'a> Section<'a> {
     }
 
     /// A list of strings, which is empty if the key is missing.
-    pub(super) fn strings(&mut self, key: &'static str) -> Result<Vec<String>, ConfigError> {
+    pub(crate) fn strings(&mut self, key: &'static str) -> Result<Vec<String>, ConfigError> {
         let read = |value: &Value| value.as_array()?.iter().map(|entry| entry.as_str().map(str::to_owned)).collect();
         Ok(self.get(key, "a list of strings", read)?.unwrap_or_default())
     }
 
-    pub(super) fn number(&mut self, key: &'static str) -> Result<Option<u64>, ConfigError> {
+    pub(crate) fn number(&mut self, key: &'static str) -> Result<Option<u64>, ConfigError> {
         self.get(key, "a non-negative integer", Value::as_u64)
     }
 
     /// Checks that every key was asked for. Error: an unknown key, with the known one that is most like it.
-    pub(super) fn finish(self) -> Result<(), ConfigError> {
+    pub(crate) fn finish(self) -> Result<(), ConfigError> {
         let Some(unknown) = self.object.keys().find(|key| !self.known.contains(&key.as_str())) else { return Ok(()) };
         let nearest = self.known.iter().max_by_key(|known| common(known, unknown));
         let path = if self.path.is_empty() { unknown.clone() } else { format!("{}.{unknown}", self.path) };
@@ -74,7 +74,7 @@ impl<'a> Section<'a> {
 }
 
 /// Whether a section is switched off by `"enabled": false`.
-pub(super) fn is_off(section: &Value) -> bool {
+pub(crate) fn is_off(section: &Value) -> bool {
     section.get("enabled") == Some(&Value::Bool(false))
 }
 
@@ -88,17 +88,17 @@ fn common(a: &str, b: &str) -> usize {
     pairs(a).iter().filter(|pair| others.contains(pair)).count()
 }
 
-pub(super) fn small(path: &str, value: Option<u64>) -> Result<Option<u32>, ConfigError> {
+pub(crate) fn small(path: &str, value: Option<u64>) -> Result<Option<u32>, ConfigError> {
     value.map(|value| u32::try_from(value).map_err(|_| wrong(path, format!("{value} is too large")))).transpose()
 }
 
-pub(super) fn port(path: &str, value: Option<u64>) -> Result<Option<u16>, ConfigError> {
+pub(crate) fn port(path: &str, value: Option<u64>) -> Result<Option<u16>, ConfigError> {
     let read = |value| u16::try_from(value).ok().filter(|port| *port > 0);
     value.map(|value| read(value).ok_or_else(|| wrong(path, format!("{value} is not between 1 and 65535")))).transpose()
 }
 
 /// Merges a section with the one of the same name inside `cluster`. Error: they have different values for one key.
-pub(super) fn both(
+pub(crate) fn both(
     key: &str,
     outer: Option<&Value>,
     inner: Option<&Value>,

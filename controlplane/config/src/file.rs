@@ -3,19 +3,19 @@
 //! `raft` and `sharding` may also stand inside `cluster`, and peers may be plain addresses. An unknown key is an error,
 //! so that a typing error never passes for a default. The sections of the original product are in `dotnet.rs`.
 
-use super::addresses::{address, read_peers};
-use super::callers::{CallerRules, switch};
-use super::error::{ConfigError, wrong};
-use super::http::HttpRules;
-use super::json;
-use super::log::LogFormat;
-use super::proxies::drain_delay;
-use super::resources::Resources;
-use super::section::{Section, both, is_off, port, small};
-use super::settings::check_settings;
-use super::tls::TlsConfig;
-use super::users::GivenAccess;
-use crate::security::tls_names::tls_names;
+use crate::addresses::{address, read_peers};
+use crate::callers::{CallerRules, switch};
+use crate::error::{ConfigError, wrong};
+use crate::http::HttpRules;
+use crate::json;
+use crate::log::LogFormat;
+use crate::proxies::drain_delay;
+use crate::resources::Resources;
+use crate::section::{Section, both, is_off, port, small};
+use crate::settings::check_settings;
+use crate::tls::TlsConfig;
+use crate::tls_names::tls_names;
+use crate::users::GivenAccess;
 use clap::ValueEnum;
 use phoenixmldb_state::settings::{Read, in_section};
 use phoenixmldb_types::limits::TRANSACTION_BYTES_MAX;

@@ -1,8 +1,8 @@
 //! Where each value of the configuration comes from: a flag, the environment, the file, the node's folder, the cluster,
 //! or a default.
 
-use super::file::FileConfig;
-use super::flags::NodeFlags;
+use crate::file::FileConfig;
+use crate::flags::NodeFlags;
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use phoenixmldb_state::settings::{Read, SETTINGS, Setting, shown};

@@ -7,9 +7,9 @@
 //!
 //! A cluster without users takes them over. From then on those of the cluster count.
 
-use super::error::{ConfigError, wrong};
-use super::section::Section;
-use crate::gate::passwords::is_hash;
+use crate::error::{ConfigError, wrong};
+use crate::hashes::hash_kind;
+use crate::section::Section;
 use phoenixmldb_access::{Grant, Permission, Permissions, Rights, names, roles};
 use phoenixmldb_types::Access;
 use phoenixmldb_types::access::{Hidden, User};
@@ -52,7 +52,7 @@ fn name(path: &str, text: &str) -> Result<String, ConfigError> {
 
 impl GivenAccess {
     /// Reads the two sections. Keys of programs cannot be taken over: `warnings` says what to do.
-    pub(super) fn read(
+    pub(crate) fn read(
         (path, authentication): (&str, &Value),
         authorization: Option<(&str, &Value)>,
         warnings: &mut Vec<String>,
@@ -67,7 +67,7 @@ impl GivenAccess {
         let (users_path, users) = object(&mut section, "users")?;
         for (typed, hash) in users.into_iter().flatten() {
             let path = format!("{users_path}.{typed}");
-            let hash = hash.as_str().filter(|hash| is_hash(hash));
+            let hash = hash.as_str().filter(|hash| hash_kind(hash).is_some());
             let hash =
                 hash.ok_or_else(|| wrong(&path, "expected a password hash, such as a bcrypt hash ($2a$10$…)"))?;
             let user = User { password: Some(Hidden(hash.to_owned())), ..User::default() };
@@ -145,7 +145,8 @@ impl GivenAccess {
     }
 
     /// The users in the order in which a cluster can take them: the first one has to be an admin.
-    pub(crate) fn admins_first(&self) -> Vec<(&String, &User)> {
+    #[must_use]
+    pub fn admins_first(&self) -> Vec<(&String, &User)> {
         let is_other = |(_, user): &(&String, &User)| !(user.password.is_some() && self.is_admin(user));
         let mut users: Vec<_> = self.users.iter().collect();
         users.sort_by_key(is_other);
@@ -155,8 +156,8 @@ impl GivenAccess {
 
 #[cfg(test)]
 mod tests {
-    use super::super::file::FileConfig;
     use super::*;
+    use crate::file::FileConfig;
 
     const HASH: &str = "$2b$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
 

@@ -1,7 +1,7 @@
 //! Reads JSON with comments, and refuses an object that has one key twice with different values: the second value would win
 //! unnoticed.
 
-use super::error::{ConfigError, wrong};
+use crate::error::{ConfigError, wrong};
 use jsonc_parser::{CollectOptions, ParseOptions, ast, common::Ranged, parse_to_ast};
 use serde_json::Value;
 use std::collections::HashMap;
@@ -20,7 +20,7 @@ const ONLY_COMMENTS: ParseOptions = ParseOptions {
 };
 
 /// Reads the text of the file `name`. Errors have a line and a column.
-pub(super) fn parse(text: &str, name: &str) -> Result<Value, ConfigError> {
+pub(crate) fn parse(text: &str, name: &str) -> Result<Value, ConfigError> {
     let at = |offset: usize, rule: String| {
         let lines = text[..text.floor_char_boundary(offset)].split('\n');
         let (line, column) = lines.fold((0, 0), |(number, _), line| (number + 1, line.chars().count() + 1));

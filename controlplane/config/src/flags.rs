@@ -2,17 +2,17 @@
 
 #![allow(rustdoc::broken_intra_doc_links, rustdoc::invalid_html_tags)] // these comments are the help texts of a terminal
 
-use super::addresses::{address, peers};
-use super::callers::CallerRules;
-use super::dotnet;
-use super::error::{ConfigError, wrong};
-use super::file::FileConfig;
-use super::log::{LogConfig, LogFormat, log_filter, log_level};
-use super::proxies::drain_delay;
-use super::settings::{SettingFlags, check_settings, notes};
-use super::tls::TlsConfig;
+use crate::addresses::{address, peers};
+use crate::callers::CallerRules;
+use crate::dotnet;
+use crate::error::{ConfigError, wrong};
+use crate::file::FileConfig;
 use crate::limits::SHUTDOWN_TIMEOUT_MS_DEFAULT;
-use crate::security::tls_names::{tls_name, tls_names};
+use crate::log::{LogConfig, LogFormat, log_filter, log_level};
+use crate::proxies::drain_delay;
+use crate::settings::{SettingFlags, check_settings, notes};
+use crate::tls::TlsConfig;
+use crate::tls_names::{tls_name, tls_names};
 use phoenixmldb_types::intent::{CLIENT_PORT_DEFAULT, PEER_PORT_DEFAULT};
 use phoenixmldb_types::{ClusterId, NodeName, Settings, units};
 use std::path::{Path, PathBuf};

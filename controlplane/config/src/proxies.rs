@@ -4,7 +4,7 @@ use crate::limits::DRAIN_DELAY_MS_MAX;
 use phoenixmldb_types::{Network, units};
 use std::time::Duration;
 
-pub(super) fn trusted_proxy(text: &str) -> Result<Network, String> {
+pub(crate) fn trusted_proxy(text: &str) -> Result<Network, String> {
     let network: Network = text.parse()?;
     if network.is_everything() {
         return Err(format!(
@@ -14,7 +14,7 @@ pub(super) fn trusted_proxy(text: &str) -> Result<Network, String> {
     Ok(network)
 }
 
-pub(super) fn drain_delay(text: &str) -> Result<Duration, String> {
+pub(crate) fn drain_delay(text: &str) -> Result<Duration, String> {
     let delay = units::duration(text)?;
     if delay > Duration::from_millis(DRAIN_DELAY_MS_MAX) {
         return Err(format!("the delay must be at most {} minutes", DRAIN_DELAY_MS_MAX / 60_000));

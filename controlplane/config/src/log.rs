@@ -20,11 +20,11 @@ pub enum LogFormat {
 }
 
 impl LogFormat {
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         <Self as clap::ValueEnum>::from_str(text, true).map_err(|_| format!("{text:?} is not text or json"))
     }
 
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Text => "text",
             Self::Json => "json",
@@ -33,7 +33,7 @@ impl LogFormat {
 }
 
 /// Reads a level by its name in the original product, or else a filter as that of `--log`.
-pub(super) fn log_level(text: &str) -> Result<String, String> {
+pub(crate) fn log_level(text: &str) -> Result<String, String> {
     match text.to_lowercase().as_str() {
         "information" => Ok("info".to_owned()),
         "warning" => Ok("warn".to_owned()),
@@ -45,7 +45,7 @@ pub(super) fn log_level(text: &str) -> Result<String, String> {
 
 /// Checks a filter of the log. A mistyped level would count as the name of a part of the program, and hide everything
 /// else.
-pub(super) fn log_filter(text: &str) -> Result<String, String> {
+pub(crate) fn log_filter(text: &str) -> Result<String, String> {
     let levels = ["error", "warn", "info", "debug", "trace", "off"];
     let is_level = |word: &str| levels.contains(&word.to_lowercase().as_str());
     let wrong = text.split(',').map(str::trim).find(|part| !is_level(part.rsplit('=').next().unwrap_or_default()));

@@ -1,9 +1,9 @@
 //! What a node is started with.
 
-use super::callers::CallerRules;
-use super::sources::{Given, Row};
-use super::tls::TlsConfig;
-use super::users::GivenAccess;
+use crate::callers::CallerRules;
+use crate::sources::{Given, Row};
+use crate::tls::TlsConfig;
+use crate::users::GivenAccess;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::{ClusterId, NodeName, Settings};
 use std::collections::BTreeMap;

@@ -9,12 +9,17 @@
 //! | `dotnet` | the sections and variables of PhoenixmlDb for .NET |
 //! | `log` | the level, format and destination of the log |
 //! | `sources` | where each value comes from |
-//! | `users` | users and roles in that file |
+//! | `users`, `hashes` | users and roles in that file; which hashes of passwords are accepted |
 //! | `http` | the host names and web origins that may use the HTTP API |
 //! | `callers` | what a node asks of its callers beyond what the cluster asks |
 //! | `proxies` | trusted proxies and the drain delay |
+//! | `resources` | threads and caches |
+//! | `tls_names` | the additional names of a node's certificate |
 //! | `node`, `tls` | the result: what a node is started with |
 //! | `show` | `config show` and `config validate` |
+//! | `error`, [`limits`] | what is wrong with a value; bounds |
+
+#![allow(missing_docs)] // only our own programs import this crate
 
 mod addresses;
 mod callers;
@@ -22,8 +27,10 @@ mod dotnet;
 mod error;
 mod file;
 mod flags;
+mod hashes;
 mod http;
 mod json;
+pub mod limits;
 mod log;
 mod node;
 mod proxies;
@@ -33,6 +40,7 @@ mod settings;
 mod show;
 mod sources;
 mod tls;
+mod tls_names;
 mod users;
 
 pub use addresses::peers;
@@ -40,6 +48,7 @@ pub use callers::CallerRules;
 pub use error::ConfigError;
 pub use file::{FileConfig, NodeRole, slow_query_ms, txn_max_bytes};
 pub use flags::NodeFlags;
+pub use hashes::{HashKind, hash_kind};
 pub use http::HttpRules;
 pub use log::{LogConfig, LogFormat};
 pub use node::ProcessConfig;
@@ -48,4 +57,5 @@ pub use settings::check_settings;
 pub use show::{ConfigVerb, add_recorded, run};
 pub use sources::{Given, Origin, Row, Sources};
 pub use tls::TlsConfig;
+pub use tls_names::tls_names;
 pub use users::GivenAccess;
