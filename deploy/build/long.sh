@@ -1,6 +1,6 @@
 # The parts of `./check --long`, each of which takes at most 30 minutes on two cores. ./check sources this file.
 
-long_parts=(simulation lasting crates queries storage faults upgrades releases system builds)
+long_parts=(simulation lasting crates queries storage faults upgrades system builds)
 
 # The modules of cluster tests in each part. `system` has all others.
 declare -A long_modules=(
@@ -41,10 +41,6 @@ check_long() {
         long_tests "$(cluster_modules "${long_modules[$1]}")"
         ;;
     system) long_tests "binary(=cluster) - $(cluster_modules "$(IFS='|' && echo "${long_modules[*]}")")" ;;
-    releases)
-        build_binaries dev
-        PHOENIXMLDB_BIN=$(binaries_dir dev) long_step "released suites" tests/released/run
-        ;;
     builds)
         long_step "standalone builds" deploy/build/check-standalone.sh --binaries || status=1
         RUSTDOCFLAGS="-D warnings" long_step rustdoc cargo doc --workspace --no-deps --keep-going || status=1

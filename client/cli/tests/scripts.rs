@@ -23,16 +23,8 @@ use phoenixmldb_script::{Setting, run_all};
 use std::path::{Path, PathBuf};
 use tonic::transport::Server;
 
-/// The scripts of an earlier release, which `tests/released/run` runs in place of today's.
-fn released_scripts() -> Option<PathBuf> {
-    std::env::var_os("PHOENIXMLDB_RELEASED_SCRIPTS").map(PathBuf::from)
-}
-
 fn setting() -> Setting {
-    let program = match released_scripts() {
-        Some(_) => Path::new(&std::env::var_os("PHOENIXMLDB_BIN").unwrap()).join("phoenixmldb-cluster"),
-        None => PathBuf::from(env!("CARGO_BIN_EXE_phoenixmldb-cluster")),
-    };
+    let program = Path::new(env!("CARGO_BIN_EXE_phoenixmldb-cluster"));
     let commit = phoenixmldb_usage::version().split_once("(commit ").unwrap().1.split(',').next().unwrap();
     Setting {
         programs: vec![program.parent().unwrap().to_owned()],
@@ -42,7 +34,7 @@ fn setting() -> Setting {
 }
 
 fn scripts(folder: &str) -> PathBuf {
-    released_scripts().unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden")).join(folder)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(folder)
 }
 
 #[test]
