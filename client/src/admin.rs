@@ -211,13 +211,12 @@ impl Client {
     /// Returns the metrics of a member in the Prometheus text format. Any node relays them, so the member need not be
     /// reachable from the client.
     ///
-    /// Errors: `UNSUPPORTED` if either node runs an older release, and `REFUSED` if the member does not respond.
+    /// Errors: `REFUSED` if the member does not respond.
     pub async fn get_node_metrics(&self, node: &str) -> Result<String, ClientError> {
         Ok(self.get_node_diagnostics(node).await?.text)
     }
 
-    /// Like [`Client::get_node_metrics`], but also returns the member's configuration and version. Those are empty if
-    /// either node runs an older release.
+    /// Like [`Client::get_node_metrics`], but also returns the member's configuration and version.
     pub async fn get_node_diagnostics(&self, node: &str) -> Result<GetNodeMetricsResponse, ClientError> {
         self.run(None, |channel| {
             let request = self.request(GetNodeMetricsRequest { node: node.to_owned() });

@@ -1,6 +1,6 @@
 //! Binary documents: images, stylesheets and other content that is stored byte for byte with a media type.
 //!
-//! They are read, listed and deleted like any other document. [`DocumentInfo::media_type`] identifies them.
+//! They are read, listed and deleted like any other document. [`media_type`](crate::v1::DocumentInfo::media_type) identifies them.
 //!
 //! ```no_run
 //! # async fn example(client: phoenixmldb_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -20,7 +20,7 @@ use crate::streams::{DocumentReader, get_request};
 use crate::{Client, ClientError};
 use bytes::Bytes;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::v1::{ByteRange, DocumentInfo, GetDocumentRequest, PutDocumentRequest, PutDocumentResponse};
+use phoenixmldb_proto::v1::{ByteRange, GetDocumentRequest, PutDocumentRequest, PutDocumentResponse};
 use phoenixmldb_types::limits::STREAMED_DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{Code, MediaType};
 use std::io;
@@ -42,27 +42,10 @@ pub(crate) fn with_media_type(put: PutDocumentRequest, media_type: &str) -> Resu
     Ok(PutDocumentRequest { media_type: checked_media_type(media_type)?, ..put })
 }
 
-/// Error: a node of an earlier release has ignored the media type.
-pub(crate) fn check_is_binary(stored: &DocumentInfo) -> Result<(), ClientError> {
-    if !stored.media_type.is_empty() {
-        return Ok(());
-    }
-    let message =
-        format!("the node runs a release without binary documents, and has stored {} as XML or JSON", stored.name);
-    Err(refusal(PublicError::new(Code::Unsupported, message).help("upgrade all nodes, and store the document again")))
-}
-
-pub(crate) fn checked(response: PutDocumentResponse) -> Result<PutDocumentResponse, ClientError> {
-    response.document.iter().try_for_each(check_is_binary)?;
-    Ok(response)
-}
-
 impl Client {
     /// Like [`Client::put_document_with`], but stores the content byte for byte, with a media type such as `image/png`.
     ///
-    /// Additional errors: `INVALID_ARGUMENT` for an invalid media type; `REFUSED` until all nodes support binary
-    /// documents. A node of an earlier release parses the content, which results in `MALFORMED_DOCUMENT` or, after it has
-    /// stored well-formed content as XML or JSON, in `UNSUPPORTED`.
+    /// Additional errors: `INVALID_ARGUMENT` for an invalid media type.
     pub async fn put_binary(
         &self,
         container: &str,
@@ -73,7 +56,7 @@ impl Client {
     ) -> Result<PutDocumentResponse, ClientError> {
         let content = within_bound(content, STREAMED_DOCUMENT_BYTES_MAX)?;
         let put = with_media_type(options.request(container, name), media_type)?;
-        checked(Box::pin(self.put_content(put, content)).await?)
+        Box::pin(self.put_content(put, content)).await
     }
 
     /// Like [`Client::put_binary`], but streams the content as in [`Client::put_document_from`].
@@ -86,7 +69,7 @@ impl Client {
         options: PutOptions,
     ) -> Result<PutDocumentResponse, ClientError> {
         let put = with_media_type(options.request(container, name), media_type)?;
-        checked(Box::pin(self.put_stream(put, open)).await?)
+        Box::pin(self.put_stream(put, open)).await
     }
 
     /// Like [`Client::stream_document`], but reads only a part of a binary document. An XML or JSON document is returned

@@ -198,7 +198,7 @@ impl Client {
     /// the request timeout. A request without a cursor or timestamp should not wait, because each retry starts again.
     ///
     /// Errors: `CONTAINER_NOT_FOUND`; `INVALID_ARGUMENT` for an invalid cursor; `TIMESTAMP_TOO_OLD`; `QUERY_STATIC` for an
-    /// invalid filter; `UNSUPPORTED` if the node runs release 0.3.0 or older.
+    /// invalid filter.
     pub async fn list_changes(&self, request: ListChangesRequest) -> Result<ListChangesResponse, ClientError> {
         Ok(self.changes_from(None, &request).await?.0)
     }

@@ -105,7 +105,7 @@ impl Client {
     }
 
     /// A client whose document requests fail with `CONTAINER_NOT_FOUND` unless the container that they name has this ID. A long
-    /// job uses it to notice that its container was replaced. Releases before 0.5.0 ignore the ID.
+    /// job uses it to notice that its container was replaced.
     #[must_use]
     pub fn for_container_id(&self, id: u64) -> Self {
         Self { container_id: Some(id), ..self.clone() }

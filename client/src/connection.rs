@@ -7,7 +7,6 @@
 use crate::encryption;
 use crate::error::is_transport;
 use crate::incarnation::{CLUSTER_HEADER, ClusterChannel, Incarnation, LocalCalls, Transport, wrong_cluster};
-use crate::leader_cache::topology;
 use crate::multiplex::Multiplexed;
 use crate::options::ClusterClientOptions;
 use crate::probe::{SharedProbe, check_health};
@@ -15,9 +14,7 @@ use crate::sign_in::{Channel, Credentials, Login};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
-use phoenixmldb_proto::PublicError;
 use phoenixmldb_tls::Connector;
-use phoenixmldb_types::Code;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -71,8 +68,8 @@ pub(crate) enum Verdict {
     Member,
     /// A node of the cluster with this incarnation has answered.
     Foreign(String),
-    /// The response does not identify a cluster, for this reason.
-    Unidentified(String),
+    /// The response names no cluster: the node is still starting, or something else has answered.
+    Unidentified,
     /// The connection has failed.
     Unreachable(Status),
 }
@@ -188,18 +185,12 @@ impl Connection {
     pub(crate) fn admit(&self, verdict: Verdict) -> Result<(), Status> {
         match verdict {
             Verdict::Member => Ok(()),
-            Verdict::Unidentified(_) if self.is_seed => Ok(()),
-            Verdict::Unidentified(reason) => Err(Status::from_error(Box::new(tonic::ConnectError(reason.into())))),
+            Verdict::Unidentified if self.is_seed => Ok(()),
+            Verdict::Unidentified => {
+                Err(Status::from_error(Box::new(tonic::ConnectError("not a member of the cluster".into()))))
+            }
             Verdict::Foreign(incarnation) => Err(wrong_cluster(&incarnation)),
             Verdict::Unreachable(status) => Err(status),
-        }
-    }
-
-    fn verdict_on(&self, incarnation: &str) -> Verdict {
-        if self.incarnation.differs_from(incarnation) {
-            Verdict::Foreign(incarnation.to_owned())
-        } else {
-            Verdict::Member
         }
     }
 
@@ -211,25 +202,9 @@ impl Connection {
             Err(status) => status.metadata(),
         };
         match headers.get(CLUSTER_HEADER).and_then(|name| name.to_str().ok()) {
-            Some(incarnation) => self.verdict_on(incarnation),
-            None if self.incarnation.is_known() => self.identify_by_topology().await,
-            None => Verdict::Member,
-        }
-    }
-
-    /// An earlier release names its incarnation only in the topology, for which a secured cluster requires credentials.
-    async fn identify_by_topology(&self) -> Verdict {
-        let first = if self.is_seed { self.channel.clone() } else { Login::Nobody.on(self.anonymous.clone()) };
-        let mut response = topology(first).await;
-        if !self.is_seed
-            && response.as_ref().is_err_and(|status| PublicError::from(status).code == Code::Unauthenticated)
-        {
-            response = topology(self.channel.clone()).await;
-        }
-        match response {
-            Ok(topology) => self.verdict_on(&topology.incarnation),
-            Err(status) if is_transport(&status) => Verdict::Unreachable(status),
-            Err(status) => Verdict::Unidentified(PublicError::from(&status).message),
+            Some(other) if self.incarnation.differs_from(other) => Verdict::Foreign(other.to_owned()),
+            None if self.incarnation.is_known() => Verdict::Unidentified,
+            Some(_) | None => Verdict::Member,
         }
     }
 }

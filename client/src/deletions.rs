@@ -1,4 +1,4 @@
-//! Undoes deletions, or makes them final. Releases before 0.5.0 fail with `UNSUPPORTED`.
+//! Undoes deletions, or makes them final.
 
 use crate::{Client, ClientError};
 use phoenixmldb_proto::v1::deletion_service_client::DeletionServiceClient;
@@ -38,7 +38,7 @@ impl Client {
         .await
     }
 
-    /// Erases the deleted container with this ID for good, and returns whether it was still retained. Requires release 0.6.0.
+    /// Erases the deleted container with this ID for good, and returns whether it was still retained.
     pub async fn purge_deleted_container(&self, id: u64) -> Result<bool, ClientError> {
         self.run(None, |channel| {
             let request = self.request(PurgeDeletedContainerRequest { id });
@@ -49,7 +49,7 @@ impl Client {
         .await
     }
 
-    /// Counts the documents of the deleted container with this ID. Requires release 0.6.0.
+    /// Counts the documents of the deleted container with this ID.
     pub async fn deleted_container_size(&self, id: u64) -> Result<GetDeletedContainerSizeResponse, ClientError> {
         self.run(None, |channel| {
             let request = self.request(GetDeletedContainerSizeRequest { id });

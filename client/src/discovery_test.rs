@@ -5,7 +5,6 @@ use crate::multiplex::response_with;
 use crate::{Client, ClusterClientOptions, Code, Credentials, LoadBalancing, PublicError, RetryPolicy};
 use parking_lot::Mutex;
 use phoenixmldb_proto::admin::{GetTopologyResponse, Topology, TopologyNode};
-use phoenixmldb_proto::v1::QueryOrder;
 use prost::Message;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,8 +16,8 @@ use tonic::codegen::http::{HeaderValue, Request, Response};
 #[derive(Default)]
 struct State {
     incarnation: &'static str,
-    /// The node neither sends nor checks the cluster header.
-    is_earlier_release: bool,
+    /// The node belongs to no cluster yet, so it neither sends nor checks the cluster header.
+    is_starting: bool,
     peers: Vec<String>,
     topology_failures: u32,
     deletes: u32,
@@ -28,17 +27,16 @@ struct State {
 impl State {
     fn respond(&mut self, request: &Request<Body>) -> Response<Body> {
         self.has_seen_credentials |= request.headers().contains_key("authorization");
-        let wanted = request.headers().get(CLUSTER_HEADER).filter(|_| !self.is_earlier_release);
+        let wanted = request.headers().get(CLUSTER_HEADER).filter(|_| !self.is_starting);
         let mut response = match request.uri().path().rsplit('/').next().unwrap() {
             _ if wanted.is_some_and(|wanted| wanted != self.incarnation) => wrong_cluster(self.incarnation).into_http(),
             "GetTopology" => self.topology(),
-            "ListQueryStatistics" if self.is_earlier_release => Status::unimplemented("").into_http(),
             method => {
                 self.deletes += u32::from(method == "DeleteContainer");
                 response_with(&[])
             }
         };
-        if !self.is_earlier_release {
+        if !self.is_starting {
             response.headers_mut().insert(CLUSTER_HEADER, HeaderValue::from_static(self.incarnation));
         }
         response
@@ -110,20 +108,26 @@ async fn write_often(client: &Client) {
 
 #[tokio::test]
 async fn a_discovered_address_of_another_cluster_gets_no_call_or_credentials() {
-    for is_earlier_release in [false, true] {
-        let other = Node::start("other", &[]).await;
-        let member = Node::start("own", &[]).await;
-        let seed = Node::start("own", &[&other, &member]).await;
-        for node in [&other, &member, &seed] {
-            node.state.lock().is_earlier_release = is_earlier_release;
-        }
-        let client = client(&[&seed]);
-        write_often(&client).await;
-        assert_eq!(other.take_deletes(), 0);
-        assert!(!other.state.lock().has_seen_credentials);
-        assert!(member.take_deletes() > 0);
-        assert_eq!(client.nodes(), addresses(&[&seed, &member]));
-    }
+    let other = Node::start("other", &[]).await;
+    let member = Node::start("own", &[]).await;
+    let seed = Node::start("own", &[&other, &member]).await;
+    let client = client(&[&seed]);
+    write_often(&client).await;
+    assert_eq!(other.take_deletes(), 0);
+    assert!(!other.state.lock().has_seen_credentials);
+    assert!(member.take_deletes() > 0);
+    assert_eq!(client.nodes(), addresses(&[&seed, &member]));
+}
+
+#[tokio::test]
+async fn a_discovered_address_that_names_no_cluster_is_not_confirmed() {
+    let starting = Node::start("own", &[]).await;
+    starting.state.lock().is_starting = true;
+    let seed = Node::start("own", &[&starting]).await;
+    let client = client(&[&seed]);
+    client.get_topology().await.unwrap();
+    client.inner.pool.connection(&starting.address).unwrap().confirm().await.unwrap_err();
+    assert!(!starting.state.lock().has_seen_credentials);
 }
 
 #[tokio::test]
@@ -174,15 +178,4 @@ async fn a_failed_discovery_is_repeated_without_further_calls() {
         }
     };
     tokio::time::timeout(Duration::from_secs(60), discovered).await.unwrap();
-}
-
-#[tokio::test]
-async fn query_statistics_come_from_any_node_whose_release_has_them() {
-    let member = Node::start("own", &[]).await;
-    let seed = Node::start("own", &[&member]).await;
-    seed.state.lock().is_earlier_release = true;
-    let missing = async || client(&[&seed]).list_query_statistics(QueryOrder::Time, 0).await.unwrap().missing_nodes;
-    assert_eq!(missing().await, [""; 0]);
-    member.state.lock().is_earlier_release = true;
-    assert_eq!(missing().await, addresses(&[&member]));
 }

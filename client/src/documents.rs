@@ -222,7 +222,7 @@ impl Client {
     ///
     /// Errors: `CONTAINER_NOT_FOUND`; `INVALID_ARGUMENT` for a period below one second or above 100 years; `REFUSED` with
     /// the class [`ConfirmationRequired`](crate::ErrorClass::ConfirmationRequired) if the settings would delete existing
-    /// documents or versions; `UNSUPPORTED` if the node runs release 0.3.0 or older.
+    /// documents or versions.
     pub async fn update_container(
         &self,
         name: &str,
@@ -242,7 +242,7 @@ impl Client {
         self.send_update(UpdateContainerRequest { name, settings, call_id: call_id(), confirm, check: None }).await
     }
 
-    /// Fails as [`Client::update_container`] would, and changes nothing. Releases up to 0.6.0 do not check the settings.
+    /// Fails as [`Client::update_container`] would, and changes nothing. Release 0.6.0 does not check the settings.
     pub async fn check_container_settings(&self, name: &str, settings: ContainerSettings) -> Result<(), ClientError> {
         let message = UpdateContainerRequest { name: name.to_owned(), check: Some(settings), ..Default::default() };
         self.send_update(message).await.map(drop)
@@ -347,9 +347,7 @@ impl Client {
     ///
     /// Errors for individual documents: `MALFORMED_DOCUMENT`; `INVALID_ARGUMENT` for an invalid name; `TXN_CONFLICT`.
     ///
-    /// Errors for the whole batch: `CONTAINER_NOT_FOUND`; `TOO_LARGE`; `INVALID_ARGUMENT` if the container has a shard
-    /// key path and the node runs release 0.3.0 or older. A failed batch may be partially stored and is safe to
-    /// retry.
+    /// Errors for the whole batch: `CONTAINER_NOT_FOUND`; `TOO_LARGE`. A failed batch may be partially stored and is safe to retry.
     pub async fn put_documents(
         &self,
         container: &str,
@@ -468,8 +466,7 @@ impl Client {
     /// which is the latest unless `at_timestamp` is given. Documents that do not fit into the response are named in its
     /// `omitted`; read them with [`Client::get_document_at`]. Names that do not exist are left out.
     ///
-    /// Errors: `CONTAINER_NOT_FOUND`; `INVALID_ARGUMENT` for an invalid or repeated name, or too many; `UNSUPPORTED` if a
-    /// node runs release 0.3.0 or older.
+    /// Errors: `CONTAINER_NOT_FOUND`; `INVALID_ARGUMENT` for an invalid or repeated name, or too many.
     pub async fn get_documents(
         &self,
         container: &str,

@@ -13,7 +13,7 @@ use tonic::codegen::http::{HeaderValue, Request, Response};
 use tonic::transport::Channel;
 use tower::{BoxError, Service};
 
-/// The header of requests and responses. Releases before 0.4.0 neither send nor check it.
+/// The header of requests and responses.
 pub(crate) const CLUSTER_HEADER: &str = "phoenixml-cluster";
 
 /// The incarnation of the seeds' cluster, shared by the connections to it. It is set once: a client that follows its

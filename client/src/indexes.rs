@@ -20,7 +20,7 @@ impl Client {
     /// [`Client::list_indexes`] reports when it is complete. The request is applied at most once.
     ///
     /// Errors: `INDEX_EXISTS`, unless `if_not_exists` is set and the definitions match; `CONTAINER_NOT_FOUND`;
-    /// `INVALID_ARGUMENT` for an invalid definition; `REFUSED` while any node runs a release that cannot build indexes.
+    /// `INVALID_ARGUMENT` for an invalid definition.
     pub async fn create_index(
         &self,
         container: &str,

@@ -1,7 +1,7 @@
 //! Sends small calls over one shared stream per node, below the generated gRPC clients, which notice no difference.
 //!
-//! A call uses the stream only if it is already open. Otherwise it is a unary call, so errors of connections, credentials
-//! and older nodes are always those of unary calls. The stream is opened in the background once a client has made several
+//! A call uses the stream only if it is already open. Otherwise it is a unary call, so errors of connections and
+//! credentials are always those of unary calls. The stream is opened in the background once a client has made several
 //! calls, and closed when it is idle.
 
 use crate::incarnation::ClusterChannel;
@@ -29,7 +29,7 @@ use tower::{BoxError, Service, ServiceExt};
 /// Successful unary calls after which a stream is opened. A short command is over before it would pay off.
 const CALLS_BEFORE_STREAM: u32 = 8;
 
-/// Time after which a node that has refused the stream is asked again. It may have been upgraded.
+/// Time after which a node that has refused the stream is asked again.
 const REFUSED_PAUSE: Duration = Duration::from_secs(60);
 
 /// Time after which a stream without calls is closed, before a proxy would cut it.

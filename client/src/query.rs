@@ -2,6 +2,7 @@
 //!
 //! A stream is not retried after it has returned an item.
 
+use crate::binary::refusal;
 use crate::error::is_transport;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::packed_items::unpack;
@@ -230,35 +231,18 @@ impl Client {
     /// Returns what each query shape and endpoint has cost since the nodes started, summed over all nodes. The result has
     /// the first `limit` shapes in this order; 0 selects 20.
     ///
-    /// Nodes that do not respond, or whose release has no statistics, are listed in `missing_nodes`.
+    /// Nodes that do not respond are listed in `missing_nodes`.
     pub async fn list_query_statistics(
         &self,
         order: QueryOrder,
         limit: u32,
     ) -> Result<ListQueryStatisticsResponse, ClientError> {
         let message = ListQueryStatisticsRequest { order: order.into(), limit };
-        let call = |channel| {
+        self.run(None, |channel| {
             let request = self.request(message);
             async move { Ok(queries(channel).list_query_statistics(request).await?.into_inner()) }
-        };
-        // An older release requires the admin permission for a call that it does not know.
-        let may_be_older =
-            |error: &ClientError| matches!(error.code(), Some(Code::Unsupported | Code::PermissionDenied));
-        match self.run(None, call).await {
-            Err(error) if may_be_older(&error) => {}
-            answer => return answer,
-        }
-        // This needs the same permission in every release, so it fails for a caller who does lack it.
-        self.list_queries().await?;
-        let topology = self.get_topology().await?;
-        for address in self.nodes() {
-            match self.run(Some(&address), call).await {
-                Err(error) if may_be_older(&error) => {}
-                answer => return answer,
-            }
-        }
-        let missing_nodes = topology.nodes.into_iter().filter(|node| node.data).map(|node| node.name).collect();
-        Ok(ListQueryStatisticsResponse { missing_nodes, ..ListQueryStatisticsResponse::default() })
+        })
+        .await
     }
 
     /// Lists the paths of the XML and JSON documents whose names begin with `prefix`, with their counts, types and values.
@@ -287,11 +271,7 @@ impl Client {
         let has_options = !message.path.is_empty() || message.view() == DescriptionView::Names;
         if has_options && description.view() == DescriptionView::Unspecified {
             let error = PublicError::new(Code::Unsupported, "the node cannot describe a subtree, or by element name");
-            return Err(ClientError::Refused {
-                error: Box::new(error.help(COMPLETE_UPGRADE)),
-                node: String::new(),
-                attempts: 0,
-            });
+            return Err(refusal(error.help(COMPLETE_UPGRADE)));
         }
         Ok(description)
     }

@@ -8,7 +8,7 @@ use phoenixmldb_proto::v1::Consistency;
 
 impl Client {
     /// Like [`Client::run_preferring`], for a read. `call` gets the consistency to send, which is never unspecified:
-    /// releases up to 0.6.0 would then fall back by themselves.
+    /// a node of 0.6.0 would then fall back by itself.
     pub(crate) async fn run_read<T, F, Fut>(
         &self,
         preferred: Option<&str>,

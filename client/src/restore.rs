@@ -1,6 +1,6 @@
 //! Requests that restore a backup. They need the `container` permission on the containers that they name.
 
-use crate::binary::{checked, with_media_type};
+use crate::binary::with_media_type;
 use crate::documents::{BatchCall, NewDocument, PutOptions};
 use crate::leader_cache::cluster;
 use crate::node_restore::restore_client;
@@ -21,8 +21,7 @@ fn verbatim(container: &str, name: &str, options: PutOptions) -> PutDocumentRequ
 
 impl Client {
     /// Like [`Client::put_document_with`], for content that a read returned. It is stored as it is: whitespace is kept in
-    /// any container, and it may exceed limits that did not apply when it was first stored. Nodes of earlier releases
-    /// treat the request as an ordinary put.
+    /// any container, and it may exceed limits that did not apply when it was first stored.
     pub async fn restore_document(
         &self,
         container: &str,
@@ -35,9 +34,6 @@ impl Client {
 
     /// Like [`Client::put_documents`], but stores content as [`Client::restore_document`] does, and replaces no document. If
     /// a document exists, the others on its shard fail with `DOCUMENT_EXISTS` too; with a shard key or a global index, all others.
-    ///
-    /// Additional errors: `INVALID_ARGUMENT` if the container has a shard key path and the node runs release 0.5.0; `UNSUPPORTED` if
-    /// it runs an earlier release.
     pub async fn restore_documents(
         &self,
         container: &str,
@@ -67,7 +63,7 @@ impl Client {
         options: PutOptions,
     ) -> Result<PutDocumentResponse, ClientError> {
         let put = with_media_type(verbatim(container, name, options), media_type)?;
-        checked(Box::pin(self.put_content(put, content.into())).await?)
+        Box::pin(self.put_content(put, content.into())).await
     }
 
     /// Like [`Client::put_binary_from`], for a container that is being restored.
@@ -80,7 +76,7 @@ impl Client {
         options: PutOptions,
     ) -> Result<PutDocumentResponse, ClientError> {
         let put = with_media_type(verbatim(container, name, options), media_type)?;
-        checked(Box::pin(self.put_stream(put, open)).await?)
+        Box::pin(self.put_stream(put, open)).await
     }
 
     /// Lists one page of the retained versions of all documents of a container. It needs only the `get` permission.
@@ -94,8 +90,8 @@ impl Client {
 
     /// Confirms that a container can take [`Client::restore_versions`], and makes its history begin at `oldest_timestamp`.
     ///
-    /// Errors: `INVALID_ARGUMENT` unless [`Client::mark_atomic_restore`] has marked the container; `UNSUPPORTED` or `REFUSED` while
-    /// nodes run an earlier release.
+    /// Errors: `INVALID_ARGUMENT` unless [`Client::mark_atomic_restore`] has marked the container; it also fails until an
+    /// upgrade from 0.6.0 is finalized.
     pub async fn prepare_restore(&self, container: &str, oldest_timestamp: Option<u64>) -> Result<(), ClientError> {
         self.run(None, |channel| {
             let request = self.request(PrepareRestoreRequest { container: container.to_owned(), oldest_timestamp });

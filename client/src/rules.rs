@@ -15,14 +15,12 @@ use crate::documents::call_id;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::sign_in::Channel;
 use crate::{Client, ClientError};
-use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::v1::rule_service_client::RuleServiceClient;
 use phoenixmldb_proto::v1::{
     ContainerInfo, ContainerOptions, CreateContainerResponse, GetRulesRequest, GetRulesResponse, RulesChange,
     SetRulesRequest, SetRulesResponse, ValidateDocumentsRequest, ValidateDocumentsResponse,
 };
 use phoenixmldb_proto::v1::{ContainerPlacement, CreateContainerRequest};
-use phoenixmldb_types::Code;
 
 fn rules(channel: Channel) -> RuleServiceClient<Channel> {
     RuleServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -31,8 +29,7 @@ fn rules(channel: Channel) -> RuleServiceClient<Channel> {
 impl Client {
     /// Changes the schemas or default namespaces of a container. Existing documents are not checked.
     ///
-    /// Errors: `CONTAINER_NOT_FOUND`; `INVALID_ARGUMENT` for a missing or invalid schema; `UNSUPPORTED` if the node runs
-    /// release 0.3.0 or older.
+    /// Errors: `CONTAINER_NOT_FOUND`; `INVALID_ARGUMENT` for a missing or invalid schema.
     pub async fn set_rules(&self, container: &str, change: RulesChange) -> Result<ContainerInfo, ClientError> {
         Ok(self
             .send_rules(SetRulesRequest { container: container.to_owned(), change: Some(change), ..Default::default() })
@@ -54,8 +51,6 @@ impl Client {
 
     /// Like [`Client::create_container_with_rules`], for a container that may be compact or co-located with another. Pass default
     /// `rules` for none.
-    ///
-    /// Errors: also `UNSUPPORTED` if the node runs release 0.5.0 or older, which has then created a container without the placement.
     pub async fn create_placed_container(
         &self,
         name: &str,
@@ -65,24 +60,15 @@ impl Client {
         if_not_exists: bool,
     ) -> Result<CreateContainerResponse, ClientError> {
         let placement = placement.filter(|placement| *placement != ContainerPlacement::default());
-        let is_placed = placement.is_some();
-        let response = if rules == RulesChange::default() {
+        if rules == RulesChange::default() {
             let (name, options) = (name.to_owned(), Some(options));
-            self.send_creation(CreateContainerRequest { name, options, if_not_exists, call_id: None, placement })
-                .await?
-        } else {
-            let (container, change, create) = (name.to_owned(), Some(rules), Some(options));
-            let request = SetRulesRequest { container, change, call_id: None, create, if_not_exists, placement };
-            let SetRulesResponse { container, created } = self.send_rules(request).await?;
-            CreateContainerResponse { container, created }
-        };
-        if is_placed && response.container.as_ref().is_none_or(|container| container.placement.is_none()) {
-            let error = PublicError::new(Code::Unsupported, format!("the node has ignored the placement of {name}"));
-            return Err(crate::binary::refusal(
-                error.help("delete the container, and create it again once all nodes are upgraded"),
-            ));
+            let request = CreateContainerRequest { name, options, if_not_exists, call_id: None, placement };
+            return self.send_creation(request).await;
         }
-        Ok(response)
+        let (container, change, create) = (name.to_owned(), Some(rules), Some(options));
+        let request = SetRulesRequest { container, change, call_id: None, create, if_not_exists, placement };
+        let SetRulesResponse { container, created } = self.send_rules(request).await?;
+        Ok(CreateContainerResponse { container, created })
     }
 
     async fn send_rules(&self, message: SetRulesRequest) -> Result<SetRulesResponse, ClientError> {

@@ -9,8 +9,7 @@ impl Client {
     /// Returns a container with its modification time, node count, and storage and index sizes. `per_shard` adds the
     /// same figures for each shard.
     ///
-    /// The shard leaders scan the container, so the call takes longer than [`Client::get_container`]. The statistics
-    /// are absent if a node that is involved runs an older release.
+    /// The shard leaders scan the container, so the call takes longer than [`Client::get_container`].
     ///
     /// Errors: `CONTAINER_NOT_FOUND`.
     pub async fn get_container_statistics(

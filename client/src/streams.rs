@@ -31,7 +31,7 @@ use phoenixmldb_proto::v1::{
     PutDocumentResponse,
 };
 use phoenixmldb_types::Code;
-use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, PIECE_BYTES};
+use phoenixmldb_types::limits::PIECE_BYTES;
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -150,8 +150,7 @@ impl Client {
     /// Like [`Client::put_document_with`], but streams the content from a reader. `open` is called for each attempt and
     /// must return the same content from the start. The write is atomic.
     ///
-    /// Additional errors: `INVALID_ARGUMENT` if the content cannot be read, or if another data node runs a release
-    /// without streaming; `TOO_LARGE` if the coordinator runs such a release, or if the shard key is beyond the first
+    /// Additional errors: `INVALID_ARGUMENT` if the content cannot be read; `TOO_LARGE` if the shard key is beyond the first
     /// 64 MiB; `MALFORMED_DOCUMENT` if a single text node, comment or tag exceeds 64 MiB.
     pub async fn put_document_from<R: AsyncRead + Unpin>(
         &self,
@@ -183,7 +182,7 @@ impl Client {
                         Err(error) => Err(PublicError::new(Code::InvalidArgument, format!("reading the document: {error}")).into()),
                     },
                 };
-                answer.map(tonic::Response::into_inner).map_err(without_streams)
+                answer.map(tonic::Response::into_inner)
             }
         })
         .await
@@ -228,8 +227,6 @@ impl Client {
     }
 
     /// Like [`Client::read_document`], but no chunk exceeds 1 MiB, whatever the size of the document.
-    ///
-    /// Additional error: `TOO_LARGE` if the node runs a release without streaming.
     pub async fn stream_document(
         &self,
         container: &str,
@@ -245,7 +242,7 @@ impl Client {
             let request = long_request(self, GetDocumentRequest { consistency: consistency.into(), ..message.clone() });
             async move {
                 let mut client = documents_client(channel);
-                let mut rest = client.get_document_stream(request).await.map_err(without_streams)?.into_inner();
+                let mut rest = client.get_document_stream(request).await?.into_inner();
                 let head = rest.message().await?.and_then(|first| first.head);
                 Ok((head.ok_or_else(|| Status::unavailable("the document stream ended before its first chunk"))?, rest))
             }
@@ -260,15 +257,4 @@ impl Client {
 fn is_too_large(status: &Status) -> bool {
     status.code() == tonic::Code::OutOfRange && status.details().is_empty()
         || PublicError::from(status).code == Code::TooLarge
-}
-
-/// Says what it means that a node does not know the call.
-fn without_streams(status: Status) -> Status {
-    if status.code() != tonic::Code::Unimplemented {
-        return status;
-    }
-    let message = format!(
-        "the node runs a release without streaming, which accepts documents of up to {DOCUMENT_BYTES_MAX} bytes"
-    );
-    PublicError::new(Code::TooLarge, message).help("upgrade the node, or split the document").into()
 }

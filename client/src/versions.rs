@@ -23,7 +23,7 @@ impl Client {
     /// Lists one page of the retained versions of a document, newest first and including deletions. `before` is the last
     /// version of the previous page. `limit` is from 1 to 10,000; 0 means 1,000.
     ///
-    /// Errors: `CONTAINER_NOT_FOUND`; `UNSUPPORTED` if the node runs release 0.3.0 or older.
+    /// Errors: `CONTAINER_NOT_FOUND`.
     pub async fn list_versions(
         &self,
         container: &str,

@@ -1,8 +1,7 @@
 //! Applications, stored endpoints and library modules.
 //!
 //! These requests describe a target state instead of carrying a write ID, so repeating one is harmless. After a lost
-//! response, the result describes the last attempt: its `changes` may be empty, and `created` may be false. A node
-//! before version 0.4.0 rejects them with `UNSUPPORTED`, or with `PERMISSION_DENIED` unless the caller has `admin`.
+//! response, the result describes the last attempt: its `changes` may be empty, and `created` may be false.
 
 mod folder;
 mod manifest;

@@ -2,16 +2,14 @@
 
 use super::{Transaction, transactions};
 use crate::ClientError;
-use crate::binary::{check_is_binary, checked_media_type, refusal};
+use crate::binary::checked_media_type;
 use crate::documents::{MetadataChange, PutOptions, within_bound};
 use crate::query::QueryResult;
 use bytes::Bytes;
-use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::v1::{
     DocumentInfo, Metadata, QueryOptions, TransactionDeleteRequest, TransactionExecuteRequest, TransactionGetRequest,
     TransactionGetResponse, TransactionPutRequest, TransactionSetMetadataRequest, Variable,
 };
-use phoenixmldb_types::Code;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use std::collections::BTreeMap;
 
@@ -29,12 +27,7 @@ impl Transaction {
     /// Errors: `DOCUMENT_NOT_FOUND`; `TXN_CONFLICT` if it is reserved already or has changed since the snapshot, which ends the
     /// transaction. [`crate::Client::transaction`] then waits for the document, and retries.
     pub async fn get_for_update(&self, container: &str, name: &str) -> Result<TransactionGetResponse, ClientError> {
-        let found = self.read(container, name, true).await?;
-        let unsupported = || {
-            PublicError::new(Code::Unsupported, "the node runs a release without reads for update")
-                .help("upgrade all nodes, or use serializable isolation")
-        };
-        if found.for_update { Ok(found) } else { Err(refusal(unsupported())) }
+        self.read(container, name, true).await
     }
 
     async fn read(&self, container: &str, name: &str, for_update: bool) -> Result<TransactionGetResponse, ClientError> {
@@ -85,8 +78,7 @@ impl Transaction {
         content: impl Into<Bytes>,
         options: PutOptions,
     ) -> Result<DocumentInfo, ClientError> {
-        let stored = self.put_as(container, name, checked_media_type(media_type)?, content.into(), options).await?;
-        check_is_binary(&stored).map(|()| stored)
+        self.put_as(container, name, checked_media_type(media_type)?, content.into(), options).await
     }
 
     async fn put_as(

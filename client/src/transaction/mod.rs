@@ -65,7 +65,7 @@ pub struct Transaction {
 }
 
 fn begin_request(options: &TransactionOptions) -> BeginTransactionRequest {
-    // Releases up to 0.6.0 take an unspecified level for snapshot isolation.
+    // Release 0.6.0 takes an unspecified level for snapshot isolation.
     let isolation = match options.isolation {
         Isolation::Unspecified | Isolation::Serializable => Isolation::Serializable,
         Isolation::Snapshot => Isolation::Snapshot,
