@@ -8,6 +8,7 @@ use crate::node::cluster::{Cluster, check};
 use phoenixmldb_cli::args::{COMMANDS, grammar};
 use phoenixmldb_cli::command::Row;
 use phoenixmldb_proto::admin::ContainerView;
+use phoenixmldb_proto::admin::access_service_server::AccessServiceServer;
 use phoenixmldb_proto::admin::cluster_service_server::ClusterServiceServer;
 use phoenixmldb_proto::v1::application_service_server::ApplicationServiceServer;
 use phoenixmldb_proto::v1::change_service_server::ChangeServiceServer;
@@ -34,7 +35,7 @@ type Calls = Arc<Mutex<BTreeSet<String>>>;
 const OF_THE_CLIENT: [&str; 3] = ["Multiplex", "GetTopology", "Check"];
 
 /// Serves a node that records the names of its calls, and returns its address.
-async fn recording(calls: Calls) -> String {
+async fn recording(calls: Calls, row: &Row) -> String {
     let record = move |request: Request<Body>| {
         let name = request.uri().path().rsplit('/').next().unwrap_or_default();
         calls.lock().unwrap().insert(name.to_owned());
@@ -48,9 +49,12 @@ async fn recording(calls: Calls) -> String {
     cluster.containers = vec![ContainerView { name: "orders".into(), id: 3, ..ContainerView::default() }];
     // `finalize` has nothing to do without an upgrade.
     cluster.upgrade.get_or_insert_default();
+    // Only a backup needs answers from this service to get to its other calls.
+    let access = (row.name == "backup").then(|| AccessServiceServer::new(Cluster(cluster.clone(), Vec::new())));
     let services = Server::builder()
         .layer(MapRequestLayer::new(record))
         .add_service(ClusterServiceServer::new(Cluster(cluster, vec![check(0), check(7)])))
+        .add_optional_service(access)
         .add_service(ApplicationServiceServer::new(DocumentNode))
         .add_service(DocumentServiceServer::new(DocumentNode))
         .add_service(ContainerServiceServer::new(DocumentNode))
@@ -129,7 +133,7 @@ async fn assert_calls(row: &'static Row) {
         std::fs::remove_file(folder.path().join("backup.tar")).unwrap();
     }
     let calls = Calls::default();
-    let address = recording(calls.clone()).await;
+    let address = recording(calls.clone(), row).await;
     let mut examples = common::examples(grammar().find_subcommand(row.name).unwrap());
     // An example with an address of its own would call another node than the recording one.
     examples.retain(|words| !words.iter().any(|word| word == "--endpoint"));

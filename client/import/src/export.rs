@@ -4,8 +4,7 @@ use crate::folder::{Folder, earlier_document};
 use crate::settings::Settings;
 use crate::source::Refusal;
 use phoenixmldb_backup::job::{
-    Batch, BatchReader, BatchResponse, Calls, Cause, JobError, Observer, READS_MAX, RESPONSE_BYTES_MAX, check_clocks,
-    patient, rules,
+    Batch, BatchResponse, Calls, Cause, JobError, Observer, READS_MAX, RESPONSE_BYTES_MAX, check_clocks, patient, rules,
 };
 use phoenixmldb_backup::take::note_other_holder;
 use phoenixmldb_client::documents::{ListOptions, ReadOptions};
@@ -149,7 +148,6 @@ async fn fetch_all(
     mut options: ListOptions,
     writer: mpsc::Sender<Vec<Fetched>>,
 ) -> Result<ReadInfo, JobError> {
-    let reader = BatchReader::new(client);
     let mut first_read = None;
     loop {
         let page = client.list_documents_with(container, options.clone()).await?;
@@ -163,7 +161,7 @@ async fn fetch_all(
             .into_iter()
             .filter_map(|info| {
                 let bytes = info.bytes;
-                open.push(info, bytes, &reader)
+                open.push(info, bytes)
             })
             .collect();
         batches.extend(open.take());
@@ -176,7 +174,7 @@ async fn fetch_all(
             let mut chunk_bytes = 0;
             while chunk_bytes < CHUNK_BYTES {
                 while let Some(batch) = batches.pop_front_if(|batch| calls.has_room(bytes(batch))) {
-                    calls.add(bytes(&batch), fetch(&reader, batch, snapshot.clone()));
+                    calls.add(bytes(&batch), fetch(client, batch, snapshot.clone()));
                 }
                 let Some((fetched, unread)) = calls.next().await.transpose()? else { break };
                 unread.into_iter().rev().for_each(|info| batches.push_front(Batch::alone(info.bytes, info)));
@@ -200,7 +198,7 @@ async fn fetch_all(
 /// Reads documents from the snapshot of the listing, and returns those too that do not fit into the memory of one batch.
 /// Error: the next ones could not be read either.
 async fn fetch(
-    reader: &BatchReader<'_>,
+    client: &Client,
     batch: Batch<DocumentInfo>,
     options: ReadOptions,
 ) -> Result<(Vec<Fetched>, Vec<DocumentInfo>), ClientError> {
@@ -208,13 +206,13 @@ async fn fetch(
     let mut response = if is_alone {
         BatchResponse::default()
     } else {
-        reader.read(&listed.iter().collect::<Vec<_>>(), &options).await?
+        BatchResponse::read(client, &listed.iter().collect::<Vec<_>>(), &options).await?
     };
     let mut fetched = Vec::with_capacity(listed.len());
     let mut unread = Vec::new();
     for info in listed {
         let single_read =
-            async { reader.client.get_document_with(&info.container, &info.name, options.clone()).await.map(Some) };
+            async { client.get_document_with(&info.container, &info.name, options.clone()).await.map(Some) };
         match response.next_or(single_read).await.transpose() {
             None => unread.push(info),
             Some(Err(error)) if error.code() != Some(Code::Internal) => return Err(error),

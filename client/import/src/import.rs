@@ -16,7 +16,7 @@ use crate::source::{Failure, Source};
 use crate::split::path::SplitPath;
 use crate::store::{Done, Files, Store};
 use crate::template::Template;
-use phoenixmldb_backup::job::{Cause, JobError, Observer, apply_settings, needs_upgrade, patient, rules};
+use phoenixmldb_backup::job::{Cause, JobError, Observer, apply_settings, patient, rules};
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_types::shell;
 use std::ops::ControlFlow;
@@ -230,15 +230,7 @@ async fn create(
         return Ok(());
     }
     let change = rules::change_of(settings.rules.clone());
-    let has_rules = change.rules.is_some();
-    let created = match client.create_container_with_rules(container, settings.options(), change, true).await {
-        Err(error) if has_rules && needs_upgrade(&error) => {
-            rules::tell_not_applied(observer, container, &error);
-            client.create_container(container, settings.options(), true).await
-        }
-        created => created,
-    };
-    match created {
+    match client.create_container_with_rules(container, settings.options(), change, true).await {
         Ok(answer) => {
             if answer.created {
                 apply_settings(observer, client, container, settings.changeable()).await?;

@@ -140,7 +140,7 @@ pub(crate) struct Store<'a> {
     strips_whitespace: OnceCell<bool>,
     /// The last batch had names that were taken, so the next is read before it is written.
     expects_existing: AtomicBool,
-    /// A node runs release 0.6.0, whose batches always replace documents.
+    /// A node runs release 0.6.0, which lacks `CreateDocuments`.
     creates_singly: AtomicBool,
     /// How many calls the cluster has answered: as long as it answers some, it is busy and not gone.
     accepted: AtomicU64,

@@ -5,7 +5,6 @@ use phoenixmldb_client::v1::{DocumentInfo, GetDocumentResponse};
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_types::limits::{BATCH_BYTES_MAX, BATCH_DOCUMENTS_MAX};
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Largest response to a batch, in bytes.
 pub const RESPONSE_BYTES_MAX: u64 = BATCH_BYTES_MAX as u64;
@@ -15,14 +14,6 @@ const TEXT_BYTES_MAX: u64 = RESPONSE_BYTES_MAX / 4;
 
 /// Largest document that joins a batch, in bytes: the cost of a call of its own is negligible beyond that.
 const MEMBER_BYTES_MAX: u64 = 256 << 10;
-
-/// Reads many documents in one call, if the cluster supports that.
-pub struct BatchReader<'a> {
-    /// Also serves the reads of single documents.
-    pub client: &'a Client,
-    /// Cleared when the cluster turns out to run an earlier release.
-    is_supported: AtomicBool,
-}
 
 /// Consecutive items of a listing that are read in one call.
 pub struct Batch<T> {
@@ -47,8 +38,8 @@ impl<T> Batch<T> {
     }
 
     /// Adds an item with a document of this size. If it does not fit, it begins the next batch, and this one is returned.
-    pub fn push(&mut self, item: T, bytes: u64, reader: &BatchReader<'_>) -> Option<Self> {
-        let is_alone = bytes > MEMBER_BYTES_MAX || !reader.is_supported.load(Ordering::Relaxed);
+    pub fn push(&mut self, item: T, bytes: u64) -> Option<Self> {
+        let is_alone = bytes > MEMBER_BYTES_MAX;
         let is_full = self.items.len() == BATCH_DOCUMENTS_MAX || self.text_bytes.saturating_add(bytes) > TEXT_BYTES_MAX;
         let complete = if is_alone || is_full || self.is_alone { self.take() } else { None };
         self.items.push(item);
@@ -91,25 +82,15 @@ impl BatchResponse {
         self.bytes += got.as_ref().map_or(0, received_bytes);
         Ok(got)
     }
-}
-
-impl<'a> BatchReader<'a> {
-    /// Assumes that the cluster supports batches until it rejects one.
-    pub fn new(client: &'a Client) -> Self {
-        Self { client, is_supported: AtomicBool::new(true) }
-    }
 
     /// Reads documents of one container. The response may lack some, which are then read on their own.
     #[phoenixmldb_types::boxed]
-    pub async fn read(&self, listed: &[&DocumentInfo], options: &ReadOptions) -> Result<BatchResponse, ClientError> {
+    pub async fn read(client: &Client, listed: &[&DocumentInfo], options: &ReadOptions) -> Result<Self, ClientError> {
         let mut documents = Vec::new();
         if let Some(first) = listed.first() {
             let names = listed.iter().map(|info| info.name.clone()).collect();
-            match self.client.get_documents(&first.container, names, options.consistency, options.at_timestamp).await {
+            match client.get_documents(&first.container, names, options.consistency, options.at_timestamp).await {
                 Ok(response) => documents = response.documents,
-                Err(error) if error.code() == Some(Code::Unsupported) => {
-                    self.is_supported.store(false, Ordering::Relaxed)
-                }
                 // Single reads tell which document is damaged.
                 Err(error) if error.code() == Some(Code::Internal) => {}
                 Err(error) => return Err(error),
@@ -118,31 +99,26 @@ impl<'a> BatchReader<'a> {
         let mut documents = documents.into_iter().peekable();
         let is_of = |got: &GetDocumentResponse, name: &str| got.document.as_ref().is_some_and(|read| read.name == name);
         let documents = listed.iter().map(|info| documents.next_if(|got| is_of(got, &info.name))).collect();
-        Ok(BatchResponse { documents, bytes: 0 })
+        Ok(Self { documents, bytes: 0 })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use phoenixmldb_client::ClusterClientOptions;
 
     /// The number of documents in each batch.
-    fn lengths(sizes: &[u64], is_supported: bool) -> Vec<usize> {
-        let options = ClusterClientOptions { nodes: vec!["127.0.0.1:1".into()], ..ClusterClientOptions::default() };
-        let client = Client::new(options).unwrap();
-        let reader = BatchReader { client: &client, is_supported: is_supported.into() };
+    fn lengths(sizes: &[u64]) -> Vec<usize> {
         let mut batch = Batch::default();
-        let mut complete: Vec<_> = sizes.iter().filter_map(|bytes| batch.push((), *bytes, &reader)).collect();
+        let mut complete: Vec<_> = sizes.iter().filter_map(|bytes| batch.push((), *bytes)).collect();
         complete.extend(batch.take());
         complete.iter().map(|batch| batch.items.len()).collect()
     }
 
-    #[tokio::test]
-    async fn small_documents_share_a_call_and_large_ones_have_their_own() {
-        assert_eq!(lengths(&[1_000; 2_500], true), [1_000, 1_000, 500]);
-        assert_eq!(lengths(&[MEMBER_BYTES_MAX; 20], true), [16, 4]);
-        assert_eq!(lengths(&[1, 1, u64::MAX, MEMBER_BYTES_MAX + 1, 1, 1], true), [2, 1, 1, 2]);
-        assert_eq!(lengths(&[1, 1, 1], false), [1, 1, 1]);
+    #[test]
+    fn small_documents_share_a_call_and_large_ones_have_their_own() {
+        assert_eq!(lengths(&[1_000; 2_500]), [1_000, 1_000, 500]);
+        assert_eq!(lengths(&[MEMBER_BYTES_MAX; 20]), [16, 4]);
+        assert_eq!(lengths(&[1, 1, u64::MAX, MEMBER_BYTES_MAX + 1, 1, 1]), [2, 1, 1, 2]);
     }
 }

@@ -1,7 +1,8 @@
 //! Reaches a cluster that may still be starting or electing a leader.
 
-use phoenixmldb_client::admin_v1::ClusterSnapshot;
+use phoenixmldb_client::admin_v1::{ClusterSnapshot, UpgradeView};
 use phoenixmldb_client::{Client, ClientError, Code, RetryPolicy};
+use phoenixmldb_types::Feature;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -39,6 +40,14 @@ fn as_snapshot(view: Result<ClusterSnapshot, ClientError>) -> Result<ClusterSnap
         }),
         other => other,
     }
+}
+
+/// Whether a call for histories or dates has failed because the upgrade from 0.6.0 is not finalized. A refusal does not tell, so the
+/// cluster is asked for its generation.
+pub(crate) async fn lacks_whole_backups(client: &Client, error: &ClientError) -> bool {
+    let Some(code) = error.code() else { return false };
+    let is_unfinalized = |upgrade: UpgradeView| upgrade.generation < Feature::WholeBackups.generation();
+    code == Code::Unsupported || snapshot(client).await.is_ok_and(|cluster| cluster.upgrade.is_some_and(is_unfinalized))
 }
 
 /// A client for many calls in a row. It repeats each call until the call's time is up, so that an election, or a

@@ -1,7 +1,7 @@
 //! Reads how a cluster is protected and configured: for its backup, and to compare the target of a restore with that.
 
 use crate::Configuration;
-use crate::job::{Cause, JobError, needs_upgrade};
+use crate::job::{Cause, JobError};
 use phoenixmldb_access::roles::ANONYMOUS;
 use phoenixmldb_client::admin_v1::ExportAccessResponse;
 use phoenixmldb_client::{Client, ClientError, Code};
@@ -25,20 +25,14 @@ pub(crate) fn parse_access(text: &[u8]) -> Result<Access, JobError> {
 
 pub(crate) async fn observe(client: &Client) -> Result<Observed, JobError> {
     let exported = client.export_configuration().await;
-    let me = match client.who_am_i().await {
-        // A node without access control has nothing to protect.
-        Err(error) if error.code() == Some(Code::Unsupported) => {
-            return Ok(Observed { configuration: Configuration::default(), refusal: None });
-        }
-        me => me?,
-    };
+    let me = client.who_am_i().await?;
     let (exported, access, refusal) = match exported {
         Ok(exported) => {
             let access = parse_access(&exported.access)?;
             (exported, access, None)
         }
-        // Releases up to 0.6.0 answer only an administrator, and no release sends hashes unencrypted.
-        Err(error) if needs_upgrade(&error) => {
+        // No node sends hashes unencrypted, and one of 0.6.0 exports only to an administrator.
+        Err(error) if matches!(error.code(), Some(Code::Refused | Code::PermissionDenied)) => {
             let mut access = Access { requires_login: me.login_required, ..Access::default() };
             let is_anonymous = !me.open && me.user.is_empty();
             access.roles.extend(is_anonymous.then(|| (ANONYMOUS.to_owned(), me.grants.clone())));

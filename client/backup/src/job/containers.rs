@@ -1,6 +1,6 @@
 //! Which containers there are now, for `backup` and `restore`: neither may miss one.
 
-use crate::job::{Cause, JobError, Observer, POLL, needs_upgrade, snapshot};
+use crate::job::{Cause, JobError, Observer, POLL, snapshot};
 use phoenixmldb_access::{Caller, Denied, Grant, Permission, Permissions, Rights};
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ContainerView};
 use phoenixmldb_client::documents::UpdateOptions;
@@ -119,8 +119,7 @@ pub(crate) async fn caller(client: &Client) -> Result<Caller, JobError> {
     Ok(Caller { user: Some(me.user).filter(|user| !user.is_empty()), rights })
 }
 
-/// Gives a new container the settings of an export or backup. With all of them off it makes no call, which a cluster of an
-/// earlier release would reject.
+/// Gives a new container the settings of an export or backup.
 #[phoenixmldb_types::boxed]
 pub async fn apply_settings(
     observer: &dyn Observer,
@@ -128,37 +127,21 @@ pub async fn apply_settings(
     name: &str,
     settings: ContainerSettings,
 ) -> Result<(), JobError> {
-    let missing = try_settings(observer, client, name, settings).await?;
-    missing.iter().for_each(|why| observer.warn(&format!("warning: {why}")));
-    Ok(())
-}
-
-/// As [`apply_settings`]. Returns why the settings are missing if the cluster runs a release that lacks them.
-pub(crate) async fn try_settings(
-    observer: &dyn Observer,
-    client: &Client,
-    name: &str,
-    settings: ContainerSettings,
-) -> Result<Option<String>, JobError> {
     let flags: Vec<String> = [("--history", settings.history_ms), ("--expire-after", settings.expire_after_ms)]
         .into_iter()
         .filter_map(|(flag, ms)| ms.filter(|ms| *ms > 0).map(|ms| format!("{flag} {}", period_text(ms))))
         .collect();
     if flags.is_empty() {
-        return Ok(None);
+        return Ok(());
     }
     // The container holds only what this job has copied, so the settings cannot delete data that was there before.
     let Err(error) = client.update_container_with(name, settings, UpdateOptions { confirm: true }).await else {
         if let Some(ms) = settings.expire_after_ms.filter(|ms| *ms > 0) {
             observer.warn(&format!("note: as in the source, documents of {name} expire after {}", period_text(ms)));
         }
-        return Ok(None);
+        return Ok(());
     };
     let command = format!("phoenixmldb-cluster container set {name} {}", flags.join(" "));
     let why = format!("container {name} was created, but its settings were not applied: {error}");
-    // Rolling back to an earlier release must not make the documents impossible to load.
-    if needs_upgrade(&error) {
-        return Ok(Some(format!("{why}; after upgrading the cluster, run: {command}")));
-    }
     Err(JobError { why, ..error.into() }.next(format!("{command}, then run this command again")))
 }

@@ -2,7 +2,7 @@
 
 use crate::BackupError;
 use phoenixmldb_bucket::BucketError;
-use phoenixmldb_client::{ClientError, Code, PublicError};
+use phoenixmldb_client::{ClientError, PublicError};
 
 /// The advice for a full disk. It also identifies that failure in the outcome of a node's task.
 pub(crate) const NO_SPACE: &str = "free some space on its disk, or choose another location";
@@ -106,12 +106,6 @@ pub fn reason(error: &ClientError) -> String {
     let ClientError::Refused { error, .. } = error else { return why };
     let named = error.get("xquery_code").map(|code| format!("{code}: {why}")).unwrap_or(why);
     named + &further_places(error, "\n        ")
-}
-
-/// Whether a node of an earlier release is in the way. Such a node demands `admin` for a call that it does not know.
-pub fn needs_upgrade(error: &ClientError) -> bool {
-    let ClientError::Refused { error, .. } = error else { return false };
-    matches!(error.code, Code::Unsupported | Code::Refused) || error.get("needs") == Some("admin")
 }
 
 /// The places of a schema violation that its message does not name, each after `separator`.

@@ -16,12 +16,13 @@ mod shard_batches;
 pub(crate) mod time_of_day;
 
 pub use activity::Activity;
-pub use batches::{Batch, BatchReader, BatchResponse, RESPONSE_BYTES_MAX};
+pub use batches::{Batch, BatchResponse, RESPONSE_BYTES_MAX};
 pub use calls::{Calls, READS_MAX};
+pub(crate) use cluster::lacks_whole_backups;
 pub use cluster::{POLL, current_snapshot, patient, snapshot};
 pub use containers::{apply_settings, settings_of};
 pub(crate) use error::NO_SPACE;
-pub use error::{Cause, JobError, further_places, needs_upgrade, reason};
+pub use error::{Cause, JobError, further_places, reason};
 pub use paths::extended;
 pub use progress::{Observer, Stage, Tally};
 pub use shard_batches::ShardBatches;

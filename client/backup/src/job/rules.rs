@@ -1,9 +1,9 @@
 //! Carries the schemas and default namespaces of a container through exports and backups.
 
-use crate::job::{JobError, Observer, needs_upgrade};
+use crate::job::{JobError, Observer};
 use crate::manifest::SavedRules;
 use phoenixmldb_client::v1::{ContainerInfo, ContainerRules, IgnoredChecks, RulesChange, ValidationMode};
-use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_client::{Client, Code};
 
 /// The rules as a listing of containers has them, without the texts of the schemas.
 pub fn without_sources(rules: Option<ContainerRules>) -> SavedRules {
@@ -71,28 +71,17 @@ pub fn change_of(saved: SavedRules) -> RulesChange {
     RulesChange { rules, sources: saved.schema_sources, ..RulesChange::default() }
 }
 
-fn not_applied(name: &str, error: &ClientError) -> String {
-    format!(
-        "the schemas and namespaces of {name} were not applied: {error}; set them with: phoenixmldb-cluster container set {name}"
-    )
-}
-
-/// Warns that a container was created without its rules.
-pub fn tell_not_applied(observer: &dyn Observer, name: &str, error: &ClientError) {
-    observer.warn(&format!("warning: {}", not_applied(name, error)));
-}
-
-/// Returns why the rules are missing, if they are. A cluster of another release may be unable to use them, which must not keep the
-/// documents from being restored.
+/// Returns why the rules are missing, if they are. A schema that the cluster does not accept must not keep the documents
+/// from being restored.
 pub(crate) async fn restore(client: &Client, name: &str, saved: &SavedRules) -> Result<Option<String>, JobError> {
     if *saved == SavedRules::default() {
         return Ok(None);
     }
     match client.set_rules(name, change_of(saved.clone())).await {
         Ok(_) => Ok(None),
-        Err(error) if needs_upgrade(&error) || error.code() == Some(Code::InvalidArgument) => {
-            Ok(Some(not_applied(name, &error)))
-        }
+        Err(error) if matches!(error.code(), Some(Code::InvalidArgument | Code::Refused)) => Ok(Some(format!(
+            "the schemas and namespaces of {name} were not applied: {error}; set them with: phoenixmldb-cluster container set {name}"
+        ))),
         Err(error) => Err(error.into()),
     }
 }

@@ -4,7 +4,7 @@
 use super::targets::{Target, in_use, occupied};
 use crate::job::JobError;
 use crate::job::calls::{Calls, READS_MAX};
-use crate::job::download::{MESSAGE_DOCUMENT_BYTES_MAX, in_chunks, message_bytes_max};
+use crate::job::download::{MESSAGE_DOCUMENT_BYTES_MAX, message_bytes_max};
 use crate::job::progress::Progress;
 use crate::{Archive, Entry, Manifest};
 use phoenixmldb_client::documents::ReadOptions;
@@ -112,7 +112,7 @@ async fn is_equal<R: Read + Seek>(
             && found.content.len() as u64 == bytes
             && continues_with(&found.content)?);
     }
-    let mut found = in_chunks(client, container, name, options).await?;
+    let mut found = Box::pin(client.stream_document(container, name, options)).await?;
     let mut found_bytes = 0;
     while let Some(chunk) = found.next().await? {
         found_bytes += chunk.len() as u64;

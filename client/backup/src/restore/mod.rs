@@ -31,15 +31,14 @@ mod versions;
 pub(crate) mod volume;
 
 use crate::job::configuration::parse_access;
-use crate::job::containers::{settings_of, try_settings};
+use crate::job::containers::{apply_settings, settings_of};
 use crate::job::progress::{Progress, Stage};
-use crate::job::{Cause, JobError, Observer, needs_upgrade, patient, rules};
+use crate::job::{Cause, JobError, Observer, lacks_whole_backups, patient, rules};
 use crate::storage::Storage;
 use crate::tasks::{Context, Workers};
 use crate::{Archive, Configuration, Input, Manifest};
 use configuration::Changes;
 use dates::Dates;
-use marks::Marks;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ContainerSettings;
 use phoenixmldb_types::ContainerName;
@@ -104,7 +103,10 @@ pub struct Checked<'a>(Restore<'a>);
 /// A restore that has begun to change the cluster.
 pub struct Started<'a> {
     restore: Restore<'a>,
-    marks: Marks,
+    /// False if an earlier run has finished all containers.
+    has_marks: bool,
+    /// False if it resumes a restore whose marks leave the containers visible.
+    is_atomic: bool,
 }
 
 /// Examines the cluster without changing it. `users` are the decrypted secrets, if the backup has any.
@@ -164,12 +166,12 @@ pub async fn start<'a>(checked: Checked<'a>) -> Result<Started<'a>, JobError> {
     let Checked(restore) = checked;
     let Selection { archive, ref targets, .. } = restore.selection;
     let incomplete: Vec<&Target> = targets.iter().filter(|target| !target.is_complete(archive.manifest())).collect();
-    let marks = match marks::begin(restore.observer, &restore.client, archive, &incomplete).await? {
-        _ if targets.iter().any(|target| target.is_marked && !target.is_hidden) => Marks::Visible,
-        Marks::None if targets.iter().any(|target| target.is_hidden) => Marks::Hiding,
-        marks => marks,
-    };
-    Ok(Started { restore, marks })
+    if !incomplete.is_empty() {
+        marks::begin(&restore.client, archive, &incomplete).await?;
+    }
+    let has_marks = !incomplete.is_empty() || targets.iter().any(|target| target.is_marked);
+    let is_atomic = targets.iter().all(|target| target.is_hidden || !target.is_marked);
+    Ok(Started { restore, has_marks, is_atomic })
 }
 
 impl Checked<'_> {
@@ -185,11 +187,6 @@ impl Checked<'_> {
 }
 
 impl Started<'_> {
-    /// Whether another restore can continue this one. Clusters of earlier releases cannot keep the marks for that.
-    pub fn is_resumable(&self) -> bool {
-        self.marks != Marks::None
-    }
-
     /// Creates, fills, configures and protects the containers, and removes their marks unless a document was rejected.
     #[phoenixmldb_types::boxed]
     pub async fn store(&mut self) -> Result<Done, JobError> {
@@ -198,13 +195,13 @@ impl Started<'_> {
         done.missing.extend(changes.begin(observer, client).await?);
         let Selection { archive, ref targets, .. } = self.restore.selection;
         let has_documents = targets.iter().any(|target| !target.is_complete(archive.manifest()));
-        if self.marks != Marks::Hiding && has_documents {
+        if !self.is_atomic && has_documents {
             let imported = changes.import(observer, client, None).await?;
             done.missing_nodes.extend(imported.into_iter().flat_map(|imported| imported.missing_nodes));
         }
         Box::pin(self.fill(&mut done)).await?;
         let Restore { observer, ref selection, .. } = self.restore;
-        if self.marks != Marks::None && done.refused > 0 && !selection.options.allow_partial {
+        if done.refused > 0 && !selection.options.allow_partial {
             observer.note("the restore stays unfinished; to do without the rejected documents, add --allow-partial");
             return Ok(done);
         }
@@ -217,17 +214,13 @@ impl Started<'_> {
 
     /// Creates the containers, and stores their histories and documents.
     async fn fill(&mut self, done: &mut Done) -> Result<(), JobError> {
-        let marks = self.marks;
         let Restore { observer, storage, ref client, ref mut selection, .. } = self.restore;
         let mut progress = Progress::new(observer, Stage::Restored, selection.documents());
         let Selection { archive, options, ref mut targets } = *selection;
         let manifest = archive.manifest();
-        // A mark is visible only on a container that exists. Without marks, an interruption should leave as few incomplete
-        // containers as possible.
-        if marks != Marks::None {
-            for target in targets.iter_mut().filter(|target| !target.exists) {
-                create(client, manifest, target).await?;
-            }
+        // A mark is visible only on a container that exists.
+        for target in targets.iter_mut().filter(|target| !target.exists) {
+            create(client, manifest, target).await?;
         }
         let dates = Dates::of(observer, client, manifest).await?;
         let mut in_volumes = Vec::new();
@@ -243,10 +236,7 @@ impl Started<'_> {
                 done.warnings
                     .extend(indexes::drop_constraints(&target.bind(client), target.name.as_str(), saved).await?);
             }
-            if marks == Marks::None {
-                create(client, manifest, target).await?;
-            }
-            if marks == Marks::Hiding && (target.is_hidden || !target.exists) {
+            if self.is_atomic && (target.is_hidden || !target.exists) {
                 target.dates = prepare_dates(observer, client, manifest, options, target, dates).await?;
             }
             undated.extend(target.dates.is_none().then(|| target.name.to_string()));
@@ -285,12 +275,11 @@ impl Started<'_> {
             done.warnings.extend(indexes::build_deferred(observer, client, name, &saved.indexes).await?);
             done.missing.extend(rules::restore(client, name, &saved.rules).await?);
             if target.dates.is_none() {
-                done.missing.extend(try_settings(observer, client, name, settings(saved, options)).await?);
+                apply_settings(observer, client, name, settings(saved, options)).await?;
             }
         }
         targets::check_present(client, targets).await?;
-        let ending =
-            if self.marks == Marks::None { None } else { Some(marks::ending(client, archive, targets).await?) };
+        let ending = if self.has_marks { Some(marks::ending(client, archive, targets).await?) } else { None };
         if let Some(imported) = changes.import(observer, client, ending.clone()).await? {
             done.missing_nodes = imported.missing_nodes;
             let skipped = |name| format!("user {name} was not restored, because another one took that name meanwhile");
@@ -300,7 +289,7 @@ impl Started<'_> {
             }
         }
         let Some(ending) = ending else { return Ok(()) };
-        marks::end(client, ending).await?;
+        client.mark_atomic_restore(ending.mark.unwrap_or_default(), ending.restored_timestamp).await?;
         targets::check_present(client, targets).await
     }
 }
@@ -322,13 +311,11 @@ async fn prepare_dates(
     let (name, saved) = (target.name.as_str(), &manifest.containers[target.place]);
     let client = &target.bind(client);
     match client.prepare_restore(name, None).await {
-        Err(error) if needs_upgrade(&error) => return Ok(None),
+        Err(error) if lacks_whole_backups(client, &error).await => return Ok(None),
         prepared => prepared?,
     }
     // Before the versions, which would otherwise be collected. Nothing expires while the container is hidden.
-    if let Some(why) = try_settings(observer, client, name, settings(saved, options)).await? {
-        return Err(JobError::new(Cause::Failed, why));
-    }
+    apply_settings(observer, client, name, settings(saved, options)).await?;
     let oldest = saved.history.as_ref().map(|history| history.oldest);
     if saved.keeps_history() {
         client.prepare_restore(name, Some(oldest.unwrap_or(u64::MAX).min(dates.kept))).await?;

@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 use std::io::{self, Read, Seek};
 use std::mem::take;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, ReadBuf};
 
@@ -89,7 +88,6 @@ impl Done {
         let container = &archive.manifest().containers[target.place];
         self.containers += 1;
         let client = &target.bind(client);
-        let takes_batches = &AtomicBool::new(true);
         let mut calls = Calls::new(CALLS_MAX);
         let layout = client.container_layout(target.name.as_str()).await.ok();
         let batching = ShardBatches { layout, bytes_max: BATCH_BYTES as usize };
@@ -122,7 +120,7 @@ impl Done {
                     window_bytes = 0;
                     let call = |batch: Vec<NewDocument>| {
                         let bytes = batch.iter().map(|document| document.content.len() as u64).sum();
-                        (bytes, Either::Right(store_batch(client, target, batch, takes_batches)))
+                        (bytes, Either::Right(store_batch(client, target, batch)))
                     };
                     let batches =
                         batching.divide(take(&mut window), |document| Some((&document.name, &document.content)));
@@ -171,30 +169,11 @@ fn in_memory<R: Read + Seek>(entry: Entry<R>) -> Result<NewDocument, JobError> {
     Ok(NewDocument { name: entry.name.to_string(), content, metadata: Some(entry.metadata) })
 }
 
-/// Stores documents in one call. Those that fail there are sent alone, to succeed or to say what is wrong. Clears
-/// `takes_batches` after a refusal that every later batch would get too.
-async fn store_batch(
-    client: &Client,
-    target: &Target,
-    documents: Vec<NewDocument>,
-    takes_batches: &AtomicBool,
-) -> Result<Vec<Stored>, JobError> {
-    let answer = match takes_batches.load(Ordering::Relaxed) {
-        true => Box::pin(client.restore_documents(target.name.as_str(), documents.clone())).await,
-        false => Ok(Vec::new()),
-    };
-    let results = match answer {
-        Ok(results) => results,
+/// Stores documents in one call. Those that fail there are sent alone, to succeed or to say what is wrong.
+async fn store_batch(client: &Client, target: &Target, documents: Vec<NewDocument>) -> Result<Vec<Stored>, JobError> {
+    let results = match Box::pin(client.restore_documents(target.name.as_str(), documents.clone())).await {
         Err(error) if error.code() == Some(Code::TooLarge) => Vec::new(),
-        // Nothing was stored: the node runs an earlier release, which may not take this batch. Such a node requires the
-        // admin permission for a call that it does not know.
-        Err(error)
-            if matches!(error.code(), Some(Code::Unsupported | Code::PermissionDenied | Code::InvalidArgument)) =>
-        {
-            takes_batches.store(false, Ordering::Relaxed);
-            Vec::new()
-        }
-        Err(error) => return Err(error.into()),
+        results => results?,
     };
     let delay = phoenixmldb_client::retry::batch_overload_delay(&results);
     if !delay.is_zero() {

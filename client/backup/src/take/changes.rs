@@ -60,7 +60,6 @@ impl From<ClientError> for Stop {
         match error.code() {
             Some(
                 Code::TimestampTooOld
-                | Code::Unsupported
                 | Code::Refused
                 | Code::PermissionDenied
                 | Code::InvalidArgument
@@ -194,7 +193,7 @@ impl Collector {
         if let Ok(digest) = self.client.digest_container(container, self.until).await {
             return Ok(digest);
         }
-        // The cluster runs an earlier release, or the container is too large for one call.
+        // The container may be too large for one call.
         let mut digest = Digest::default();
         let mut token = Some(String::new());
         while let Some(page_token) = token {

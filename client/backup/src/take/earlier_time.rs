@@ -26,7 +26,7 @@ pub async fn note_other_holder(observer: &dyn Observer, client: &Client, name: &
     }
 }
 
-/// Names the containers that existed at `at`, and have been deleted since. Earlier releases do not know them.
+/// Names the containers that existed at `at`, and have been deleted since.
 pub(super) async fn note_deleted(observer: &dyn Observer, client: &Client, wanted: &[ContainerName], at: u64) {
     for deleted in client.list_deleted_containers().await.unwrap_or_default() {
         let name = &deleted.name;

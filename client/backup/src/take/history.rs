@@ -4,7 +4,7 @@
 
 use super::pass::{Pass, Unread, fetch, line, parse, unread};
 use crate::job::calls::READS_MAX;
-use crate::job::{JobError, RESPONSE_BYTES_MAX, needs_upgrade};
+use crate::job::{JobError, RESPONSE_BYTES_MAX, lacks_whole_backups};
 use crate::manifest::History;
 use crate::{Container, Document};
 use futures::future::try_join_all;
@@ -78,7 +78,9 @@ impl<W: Write> Pass<'_, '_, W> {
                     let needed = Vec::from_iter(versions.filter_map(|version| selector.advance(version)));
                     self.add_versions(container, needed, &mut history).await
                 }
-                Err(error) if needs_upgrade(&error) => return left_out("the upgrade of the cluster is not finalized"),
+                Err(error) if lacks_whole_backups(&self.client, &error).await => {
+                    return left_out("the upgrade of the cluster is not finalized");
+                }
                 Err(error) => Err(unread(error, container.name.as_str())),
             };
             match added {

@@ -140,7 +140,7 @@ impl Backup<'_> {
                 documents: manifest.documents(),
                 bytes: manifest.bytes(),
             };
-            // The backup is whole, whatever the cluster says. An older release does not know the call.
+            // The backup is whole, whatever the cluster says.
             if let Err(error) = client.record_backup(backup).await {
                 observer.note(&format!("the backup could not be recorded in the cluster: {error}"));
             }

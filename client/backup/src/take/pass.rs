@@ -14,10 +14,10 @@
 
 use super::changes::{Changes, ContainerChanges};
 use super::pin::Pin;
-use crate::job::batches::{Batch, BatchReader, BatchResponse, RESPONSE_BYTES_MAX};
+use crate::job::batches::{Batch, BatchResponse, RESPONSE_BYTES_MAX};
 use crate::job::calls::{Calls, READS_MAX};
 use crate::job::containers::{known, new_timestamp};
-use crate::job::download::{MESSAGE_DOCUMENT_BYTES_MAX, in_chunks, message_bytes_max};
+use crate::job::download::{MESSAGE_DOCUMENT_BYTES_MAX, message_bytes_max};
 use crate::job::progress::Progress;
 use crate::job::{Activity, Cause, JobError};
 use crate::{BackupError, Container, Document, Earlier, Input, Version, Writer};
@@ -132,7 +132,7 @@ impl<W: Write> Pass<'_, '_, W> {
     /// As [`Self::add_layer`], but a container that was renamed is an error.
     pub(super) async fn copy(&mut self, container: &Container) -> Result<End, JobError> {
         let end = self.add_layer(container).await?;
-        // Earlier releases find a container by its name alone, so another one may have been read in its place.
+        // A renamed container fails a read just as a deleted one does.
         let cluster = known(&self.client, self.is_stale).await?;
         match cluster.containers.iter().find(|now| now.id == container.id) {
             None => Ok(End::Deleted),
@@ -143,7 +143,6 @@ impl<W: Write> Pass<'_, '_, W> {
 
     async fn known_changes(&mut self, container: &Container, changes: &ContainerChanges) -> Result<End, Unread> {
         let client = self.client.clone();
-        let reader = BatchReader::new(&client);
         self.writer.begin(container.clone())?;
         let mut calls = Calls::new(READS_MAX);
         let mut open = Batch::default();
@@ -159,12 +158,12 @@ impl<W: Write> Pass<'_, '_, W> {
                     ..DocumentInfo::default()
                 }),
             };
-            if let Some(batch) = open.push(change, last.bytes, &reader) {
-                self.start(&mut calls, &reader, batch).await?;
+            if let Some(batch) = open.push(change, last.bytes) {
+                self.start(&mut calls, &client, batch).await?;
             }
         }
         if let Some(batch) = open.take() {
-            self.start(&mut calls, &reader, batch).await?;
+            self.start(&mut calls, &client, batch).await?;
         }
         while self.write_oldest(&mut calls).await? {}
         Ok(End::Whole {
@@ -176,7 +175,6 @@ impl<W: Write> Pass<'_, '_, W> {
 
     async fn listed_changes(&mut self, container: &Container) -> Result<End, Unread> {
         let client = self.client.clone();
-        let reader = BatchReader::new(&client);
         self.writer.begin(container.clone())?;
         let mut known = self.earlier.begin(container.id).peekable();
         let ReadOptions { consistency, at_timestamp, .. } = self.read_options();
@@ -195,8 +193,8 @@ impl<W: Write> Pass<'_, '_, W> {
                 let listed = Version { name: parse(&info.name)?, version: info.version };
                 self.earlier.record(&listed)?;
                 while let Some(gone) = known.next_if(|known| !matches!(known, Ok(known) if known.name >= listed.name)) {
-                    if let Some(batch) = open.push(Change::Gone(gone?.name), 0, &reader) {
-                        self.start(&mut calls, &reader, batch).await?;
+                    if let Some(batch) = open.push(Change::Gone(gone?.name), 0) {
+                        self.start(&mut calls, &client, batch).await?;
                     }
                 }
                 let same = known.next_if(|known| matches!(known, Ok(known) if known.name == listed.name));
@@ -204,12 +202,12 @@ impl<W: Write> Pass<'_, '_, W> {
                     continue;
                 }
                 let text_bytes = info.bytes;
-                if let Some(batch) = open.push(Change::New(info), text_bytes, &reader) {
-                    self.start(&mut calls, &reader, batch).await?;
+                if let Some(batch) = open.push(Change::New(info), text_bytes) {
+                    self.start(&mut calls, &client, batch).await?;
                 }
             }
             if let Some(batch) = open.take() {
-                self.start(&mut calls, &reader, batch).await?;
+                self.start(&mut calls, &client, batch).await?;
             }
             // The next page would have to share the connection with responses that nobody reads.
             while self.write_oldest(&mut calls).await? {}
@@ -263,7 +261,7 @@ impl<W: Write> Pass<'_, '_, W> {
     async fn start<'r>(
         &mut self,
         calls: &mut Calls<Reading<'r>>,
-        reader: &'r BatchReader<'_>,
+        client: &'r Client,
         batch: Batch<Change>,
     ) -> Result<(), Unread> {
         let bytes = if batch.is_alone { message_bytes_max(batch.text_bytes) as u64 } else { RESPONSE_BYTES_MAX };
@@ -273,7 +271,7 @@ impl<W: Write> Pass<'_, '_, W> {
         if !self.is_fixed && self.renew_after.is_some_and(|limit| self.chosen.elapsed() >= limit) {
             self.renew().await?;
         }
-        calls.add(bytes, Box::pin(fetch_batch(reader, batch, self.read_options())));
+        calls.add(bytes, Box::pin(fetch_batch(client, batch, self.read_options())));
         Ok(())
     }
 
@@ -323,7 +321,7 @@ impl<W: Write> Pass<'_, '_, W> {
         replaced_by: u64,
     ) -> Result<(), Unread> {
         let failed = |error| unread(error, &path(info));
-        let opened = in_chunks(&self.client, &info.container, &info.name, options).await;
+        let opened = Box::pin(self.client.stream_document(&info.container, &info.name, options)).await;
         let mut reader = opened.map_err(failed)?;
         let head = Document { replaced_by, ..line(info, reader.head())? };
         let is_binary = head.media_type.is_some();
@@ -364,11 +362,7 @@ fn invalid_text(info: &DocumentInfo) -> JobError {
 }
 
 /// The lines for some changes, as far as they fit into the memory of one batch.
-async fn fetch_batch(
-    reader: &BatchReader<'_>,
-    batch: Batch<Change>,
-    options: ReadOptions,
-) -> Result<Vec<Fetched>, Unread> {
+async fn fetch_batch(client: &Client, batch: Batch<Change>, options: ReadOptions) -> Result<Vec<Fetched>, Unread> {
     let Batch { items: changes, is_alone, .. } = batch;
     let new = changes.iter().filter_map(|change| match change {
         Change::New(info) => Some(info),
@@ -376,7 +370,8 @@ async fn fetch_batch(
     });
     let new: Vec<&DocumentInfo> = if is_alone { Vec::new() } else { new.collect() };
     let container = new.first().map_or("", |info| &info.container);
-    let mut response = match reader.read(&new, &options).await.map_err(|error| unread(error, container)) {
+    let mut response = match BatchResponse::read(client, &new, &options).await.map_err(|error| unread(error, container))
+    {
         Err(Unread::Late(_)) => BatchResponse::default(),
         response => response?,
     };
@@ -389,7 +384,7 @@ async fn fetch_batch(
                 continue;
             }
         };
-        let got = response.next_or(fetch(reader.client, &info, &options)).await?;
+        let got = response.next_or(fetch(client, &info, &options)).await?;
         fetched.push(match got {
             Some(got) => Fetched::Line(line(&info, got)?),
             None => Fetched::Deferred(info),

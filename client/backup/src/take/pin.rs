@@ -28,7 +28,7 @@ async fn renew_while_active<F: Future<Output = bool>>(activity: Activity, renew:
 }
 
 impl Pin {
-    /// A failed renewal is only repeated. The cluster may run an earlier release, and a backup notices by itself when versions are gone.
+    /// A failed renewal is only repeated, because a backup notices by itself when versions are gone.
     pub(super) fn hold(client: &Client, timestamp: u64, activity: &Activity) -> Self {
         let client = client.clone();
         let renew = move || {

@@ -14,7 +14,6 @@ use crate::storage::new_file::{NewFile, PARTIAL, create_folder};
 use crate::storage::repository::Repository;
 use crate::tasks::{Context, Workers};
 use crate::volume::parse_plan;
-use phoenixmldb_client::Code;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_types::Timestamp;
 use std::collections::BTreeSet;
@@ -173,8 +172,6 @@ impl Run<'_> {
         let unmeasured = Timestamp::from_ms(Timestamp(self.snapshot.at).ms().saturating_sub(keep_ms)).0;
         let cutoff = match self.snapshot.client.age_cutoff(keep_ms).await {
             Ok(measured) => measured.min(unmeasured),
-            // An earlier release requires the admin permission for a call that it does not know.
-            Err(error) if matches!(error.code(), Some(Code::Unsupported | Code::PermissionDenied)) => unmeasured,
             // A stale backup works without the timestamp oracle.
             Err(_) if self.what.stale => return Ok(0),
             Err(error) => return Err(error.into()),

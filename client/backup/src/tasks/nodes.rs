@@ -100,17 +100,6 @@ fn parse<O: DeserializeOwned>(outcome: Option<String>) -> Result<O, Failure> {
     serde_json::from_str::<Result<O, Failure>>(&outcome).map_err(unreadable)?
 }
 
-/// A node of an earlier release demands `admin` for a call that it does not know.
-fn explained(error: ClientError) -> Failure {
-    let is_unknown_call = matches!(&error, ClientError::Refused { error, .. }
-        if error.code == Code::Unsupported || error.get("needs") == Some("admin"));
-    if is_unknown_call {
-        let why = "it runs a release that cannot write or read backups".to_owned();
-        return Failure { kind: Kind::Failed, why, next: "upgrade it, or omit --via-nodes".to_owned() };
-    }
-    JobError::from(error).into()
-}
-
 pub(super) async fn run<T: VolumeTask>(
     context: Context<'_>,
     tallies: &Tallies<'_>,
@@ -179,7 +168,7 @@ pub(super) async fn run<T: VolumeTask>(
                         observer.note(&format!("waiting for {node}: {error}"));
                     }
                 }
-                Event::TurnedAway(error) => match named(explained(error)) {
+                Event::TurnedAway(error) => match named(JobError::from(error).into()) {
                     failure if failure.is_transient() => job.turned_away(attempt, Some(failure), now),
                     failure => {
                         // A file that this process cannot see either is not the fault of the node.

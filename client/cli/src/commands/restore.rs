@@ -110,11 +110,7 @@ impl Command for Restore {
         let done = unless_interrupted(started.store().err_into()).await.map_err(|error| {
             // Some of it is stored, whatever the reason was.
             let exit = if error.exit == Exit::Interrupted { Exit::Interrupted } else { Exit::Partial };
-            CliError { exit, ..error }.next(if started.is_resumable() {
-                "run the command again; it resumes without overwriting anything"
-            } else {
-                "delete the incomplete container, then run the command again"
-            })
+            CliError { exit, ..error }.next("run the command again; it resumes without overwriting anything")
         })?;
         let told = out.missing(&done.missing_nodes);
         tell(&out, done, begun.elapsed()).map(|exit| if exit == Exit::Ok { told } else { exit })

@@ -256,3 +256,17 @@ impl ClusterServiceStub for Cluster {
         Err(refusal.into())
     }
 }
+
+/// It has no users.
+#[tonic::async_trait]
+impl AccessServiceStub for Cluster {
+    async fn who_am_i(&self, _: Request<WhoAmIRequest>) -> Result<Response<WhoAmIResponse>, Status> {
+        Ok(Response::new(WhoAmIResponse { open: true, grants: vec!["*".into()], ..WhoAmIResponse::default() }))
+    }
+
+    async fn export_access(&self, _: Request<ExportAccessRequest>) -> Result<Response<ExportAccessResponse>, Status> {
+        let settings =
+            vec![ClusterSetting { key: "sharding.repairAfter".into(), value: "5min".into(), ..Default::default() }];
+        Ok(Response::new(ExportAccessResponse { access: "{}".into(), settings, tls_required: false }))
+    }
+}

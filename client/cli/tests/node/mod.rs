@@ -197,7 +197,6 @@ pub(crate) async fn serve(services: Router) -> String {
 
 type Answer<T> = Result<Response<T>, Status>;
 
-/// Lacks `GetDocuments`, like a node of an earlier release.
 impl DocumentNode {
     async fn put_each(&self, put: Request<PutDocumentsRequest>, overwrite: bool) -> Answer<PutDocumentsResponse> {
         let PutDocumentsRequest { container, documents, .. } = put.into_inner();
@@ -253,6 +252,16 @@ impl DocumentServiceStub for DocumentNode {
 
     async fn create_documents(&self, put: Request<PutDocumentsRequest>) -> Answer<PutDocumentsResponse> {
         self.put_each(put, false).await
+    }
+
+    /// Every batch is too large, so that documents are restored one by one.
+    async fn restore_documents(&self, _: Request<PutDocumentsRequest>) -> Answer<PutDocumentsResponse> {
+        Err(PublicError::new(Code::TooLarge, "the batch is too large").into())
+    }
+
+    /// Every document is too large for a batch.
+    async fn get_documents(&self, get: Request<GetDocumentsRequest>) -> Answer<GetDocumentsResponse> {
+        Ok(Response::new(GetDocumentsResponse { omitted: get.into_inner().names, ..GetDocumentsResponse::default() }))
     }
 
     async fn get_document(&self, get: Request<GetDocumentRequest>) -> Answer<GetDocumentResponse> {
