@@ -127,8 +127,10 @@ impl Client {
         self.put_stream(put, open).await
     }
 
-    /// Like [`Client::mark_restore`], but only the `restore_*` methods can use the documents of a marked container. To
-    /// remove the marks, pass a `restored_timestamp` from after the last write.
+    /// Marks the containers of a restore as unfinished before they are created. Only the `restore_*` methods can then use their
+    /// documents. To remove the marks, set `finished`, and pass a `restored_timestamp` from after the last write.
+    ///
+    /// Errors: `CONTAINER_EXISTS` if a container to be marked exists without this mark.
     pub async fn mark_atomic_restore(
         &self,
         mark: MarkRestoreRequest,
@@ -137,18 +139,6 @@ impl Client {
         self.run(None, |channel| {
             let request = self.request(MarkAtomicRestoreRequest { mark: Some(mark.clone()), restored_timestamp });
             async move { cluster(channel).mark_atomic_restore(request).await.map(drop) }
-        })
-        .await
-    }
-
-    /// Marks the containers of a restore as unfinished before they are created, or removes the marks afterwards.
-    ///
-    /// Errors: `CONTAINER_EXISTS` if a container to be marked exists without this mark; `UNSUPPORTED` or `REFUSED` while
-    /// nodes run an earlier release.
-    pub async fn mark_restore(&self, mark: MarkRestoreRequest) -> Result<(), ClientError> {
-        self.run(None, |channel| {
-            let request = self.request(mark.clone());
-            async move { cluster(channel).mark_restore(request).await.map(drop) }
         })
         .await
     }

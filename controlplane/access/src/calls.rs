@@ -187,7 +187,6 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("SetMaintenance", cluster(Operate)),
             // Needs `operate`, or what a backup of all containers needs: `monitor`, and `get` on each of them.
             ("RecordBackup", Need::Login),
-            ("MarkRestore", container(&[Container])),
             ("MarkAtomicRestore", container(&[Container])),
             ("RemoveNode", cluster(Operate)),
             ("RebuildNode", cluster(Operate)),

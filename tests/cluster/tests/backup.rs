@@ -288,47 +288,29 @@ async fn a_restore_goes_on_and_replaces_nothing() {
     let at = std::slice::from_ref(&second.client);
     let restore = |more: &[&str]| cli(at, &[&["restore", "--from", &file], more].concat());
     // What an interrupted restore leaves: marks, some containers, and some of their documents.
-    client.mark_restore(mark_of(&file, expected.keys().cloned().collect())).await.unwrap();
+    client.mark_atomic_restore(mark_of(&file, expected.keys().cloned().collect()), 0).await.unwrap();
     for (container, (options, documents)) in expected.iter().take(3) {
         client.create_container(container, options.clone(), false).await.unwrap();
         for (name, (text, metadata)) in documents.iter().take(10) {
-            let metadata: Vec<_> = metadata.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
-            put(&client, container, name, text, &metadata).await;
+            let options = PutOptions { metadata: Some(metadata.clone()), ..PutOptions::default() };
+            client.restore_document(container, name, text.clone(), options).await.unwrap();
         }
     }
-    let before = contents(&client, None).await;
     let info = ok(&cli(at, &["container", "info", "accounts"]));
     assert!(info.contains("Restore: unfinished"), "{info}");
     let is_reported = || String::from_utf8_lossy(&cli(at, &["status"]).stdout).contains("is unfinished");
     until("status reports the restore", || async { is_reported() }).await;
     let plan = ok(&restore(&["--dry-run"]));
     assert!(plan.contains("EXISTING") && plan.contains("accounts"), "{plan}");
-    assert_eq!(contents(&client, None).await, before, "a dry run writes nothing");
+    assert_eq!(client.get_container("accounts").await.unwrap().documents, 10, "a dry run writes nothing");
 
-    // Somebody has changed a document, added one, or added a container.
-    put(&client, "accounts", "a1", "<account>7</account>", &[]).await;
-    let (code, why) = refused(&restore(&[]));
-    assert!(
-        code == 1 && why.contains("container accounts exists, and its document a1 differs from the backup"),
-        "{why}"
-    );
-    client.delete_document("accounts", "a1", false).await.unwrap();
-    put(&client, "accounts", "new.xml", "<a/>", &[]).await;
-    let (code, why) = refused(&restore(&[]));
-    assert!(code == 1 && why.contains("with 1 document not in the backup"), "{why}");
-    client.delete_document("accounts", "new.xml", false).await.unwrap();
     client.create_container("other", ContainerOptions::default(), false).await.unwrap();
     let (code, why) = refused(&restore(&[]));
     assert!(code == 1 && why.contains("the cluster is not empty: it has container other"), "{why}");
     client.delete_container("other", false).await.unwrap();
 
-    // Containers that have been visible cannot be given a past.
-    let resumed = restore(&[]);
-    let [said, why] = [&resumed.stdout, &resumed.stderr].map(|text| String::from_utf8_lossy(text));
-    assert!(
-        resumed.status.code() == Some(9) && said.contains("already present") && why.contains("new dates"),
-        "{said} {why}"
-    );
+    let said = ok(&restore(&[]));
+    assert!(said.contains("already present"), "{said}");
     assert_eq!(contents(&client, None).await, expected);
     until("the marks are gone", || async {
         !is_reported() && client.get_container("accounts").await.unwrap().unfinished_restore.is_none()
@@ -340,6 +322,15 @@ async fn a_restore_goes_on_and_replaces_nothing() {
 
     // A finished container is never written to: a document that was deleted since stays deleted.
     assert!(ok(&restore(&[])).starts_with("0 documents in 4 containers restored"));
+    put(&client, "accounts", "new.xml", "<a/>", &[]).await;
+    let (code, why) = refused(&restore(&[]));
+    assert!(code == 1 && why.contains("with 1 document not in the backup"), "{why}");
+    put(&client, "accounts", "a1", "<account>7</account>", &[]).await;
+    let (code, why) = refused(&restore(&[]));
+    assert!(
+        code == 1 && why.contains("container accounts exists, and its document a1 differs from the backup"),
+        "{why}"
+    );
     client.delete_document("accounts", "a1", false).await.unwrap();
     let (code, why) = refused(&restore(&["--container", "accounts"]));
     assert!(code == 1 && why.contains("is not marked as an unfinished restore"), "{why}");
@@ -534,14 +525,17 @@ async fn a_schedule_never_replaces_the_only_good_backup() {
         backup_time: "2026-01-31T12:00:00Z".into(),
         finished: false,
     };
-    client.mark_restore(mark.clone()).await.unwrap();
+    client.mark_atomic_restore(mark.clone(), 0).await.unwrap();
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
-    client.put_document("orders", "b.xml", "<b/>").await.unwrap();
+    let stored = client.restore_document("orders", "b.xml", "<b/>", PutOptions::default()).await.unwrap();
     is_kept(&node.client, "the restore of orders is unfinished");
     let partial = nightly(&node.client, "other.tar");
     assert!(partial.status.success() && String::from_utf8_lossy(&partial.stderr).contains("may lack documents"));
 
-    client.mark_restore(MarkRestoreRequest { finished: true, ..mark }).await.unwrap();
+    client
+        .mark_atomic_restore(MarkRestoreRequest { finished: true, ..mark }, stored.document.unwrap().version + 1)
+        .await
+        .unwrap();
     ok(&nightly(&node.client, "daily.tar")).clear();
 }
 

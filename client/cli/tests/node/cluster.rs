@@ -159,10 +159,6 @@ impl ClusterServiceStub for Cluster {
         Ok(Response::new(MarkAtomicRestoreResponse {}))
     }
 
-    async fn mark_restore(&self, _: Request<MarkRestoreRequest>) -> Result<Response<MarkRestoreResponse>, Status> {
-        Ok(Response::new(MarkRestoreResponse {}))
-    }
-
     async fn record_backup(&self, _: Request<RecordBackupRequest>) -> Result<Response<RecordBackupResponse>, Status> {
         Ok(Response::new(RecordBackupResponse {}))
     }

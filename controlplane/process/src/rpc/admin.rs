@@ -20,12 +20,11 @@ use phoenixmldb_proto::admin::{
     CheckShardsResponse, CreateJoinTokenRequest, CreateJoinTokenResponse, GetClusterRequest, GetClusterResponse,
     GetNodeMetricsRequest, GetNodeMetricsResponse, GetSecurityRequest, GetSecurityResponse, GetTopologyRequest,
     GetTopologyResponse, ListEventsRequest, ListEventsResponse, LocateRequest, LocateResponse,
-    MarkAtomicRestoreRequest, MarkAtomicRestoreResponse, MarkRestoreRequest, MarkRestoreResponse,
-    PostponeRebuildRequest, PostponeRebuildResponse, RebalanceRequest, RebalanceResponse, RebuildNodeRequest,
-    RebuildNodeResponse, RecordBackupRequest, RecordBackupResponse, RemoveNodeRequest, RemoveNodeResponse,
-    SetMaintenanceRequest, SetMaintenanceResponse, SetSecurityLevelRequest, SetSecurityLevelResponse,
-    TransferLeadershipRequest, TransferLeadershipResponse, WatchClusterRequest, WatchClusterResponse,
-    WatchTopologyRequest, WatchTopologyResponse,
+    MarkAtomicRestoreRequest, MarkAtomicRestoreResponse, PostponeRebuildRequest, PostponeRebuildResponse,
+    RebalanceRequest, RebalanceResponse, RebuildNodeRequest, RebuildNodeResponse, RecordBackupRequest,
+    RecordBackupResponse, RemoveNodeRequest, RemoveNodeResponse, SetMaintenanceRequest, SetMaintenanceResponse,
+    SetSecurityLevelRequest, SetSecurityLevelResponse, TransferLeadershipRequest, TransferLeadershipResponse,
+    WatchClusterRequest, WatchClusterResponse, WatchTopologyRequest, WatchTopologyResponse,
 };
 use phoenixmldb_proto::admin::{
     FinalizeUpgradeRequest, FinalizeUpgradeResponse, RecoverQuorumRequest, RecoverQuorumResponse,
@@ -377,15 +376,6 @@ impl ClusterService for AdminRpc {
         let verb = Verb::new(&request, &nodes.join(", "), format!("node {word} {}", nodes.join(" ")));
         verb.carry_out(client, client.set_maintenance(nodes, *begins)).await?;
         Ok(Response::new(SetMaintenanceResponse {}))
-    }
-
-    async fn mark_restore(
-        &self,
-        request: Request<MarkRestoreRequest>,
-    ) -> Result<Response<MarkRestoreResponse>, Status> {
-        backups::check_may_mark(backups::admitted(&request)?, &request.get_ref().containers)?;
-        self.view.client.mark_restore(request.get_ref(), None).await?;
-        Ok(Response::new(MarkRestoreResponse {}))
     }
 
     async fn mark_atomic_restore(
