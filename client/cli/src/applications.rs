@@ -6,8 +6,8 @@ use crate::exit::Exit;
 use crate::files::read_text;
 use crate::output::Out;
 use crate::table::table;
+use phoenixmldb_client::ClientError;
 use phoenixmldb_client::v1::{DeployResponse, DeploymentChange, EndpointInfo, EndpointParameter};
-use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_types::shell;
 use serde_json::{Value, json};
 use similar::TextDiff;
@@ -16,21 +16,6 @@ use std::time::Duration;
 
 /// Longest search for the shortest diff of one file. After that, the diff is correct but longer.
 pub(crate) const DIFF_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Whether the node may not know `ApplicationService`. A secured node demands `admin` for a call that it does not know.
-pub(crate) fn may_lack_service(error: &ClientError) -> bool {
-    let ClientError::Refused { error, .. } = error else { return false };
-    error.code == Code::Unsupported || error.get("needs") == Some("admin")
-}
-
-/// Converts the error of a call, and tells an old server from a current one that rejects the call in the same way.
-pub(crate) async fn explained(client: &Client, error: ClientError) -> CliError {
-    if may_lack_service(&error) && client.list_applications().await.is_err_and(|error| may_lack_service(&error)) {
-        return CliError::new(Exit::Failed, "the server is too old for this command, which needs version 0.4.0")
-            .next("upgrade all nodes; see docs/operate/upgrades.md");
-    }
-    error.into()
-}
 
 /// Reads the file of one module or endpoint.
 pub(crate) fn read_source(file: &Path) -> Result<String, CliError> {
@@ -49,8 +34,7 @@ pub(crate) struct SourceFile {
 }
 
 /// Reports an XQuery error with its place, or returns any other error. `find` gets the file that the server names.
-pub(crate) async fn report_rejection(
-    client: &Client,
+pub(crate) fn report_rejection(
     error: ClientError,
     find: impl FnOnce(Option<&str>) -> Option<SourceFile>,
 ) -> Result<Exit, CliError> {
@@ -64,7 +48,7 @@ pub(crate) async fn report_rejection(
         problem.at(&file.name, &file.text, line, column).report();
         return Ok(CliError::from(error).exit);
     }
-    Err(explained(client, error).await)
+    Err(error.into())
 }
 
 /// Warns about endpoints that a change of a module has broken.

@@ -43,17 +43,15 @@ async fn recording(calls: Calls, row: &Row) -> String {
     };
     let (address, connections) = node::port().await;
     let mut cluster = common::snapshot();
-    // `doctor` asks each node.
+    // Some commands call a particular node.
     cluster.nodes.iter_mut().for_each(|node| node.client_address.clone_from(&address));
     // The one that the document service has, too.
     cluster.containers = vec![ContainerView { name: "orders".into(), id: 3, ..ContainerView::default() }];
-    // `finalize` has nothing to do without an upgrade.
-    cluster.upgrade.get_or_insert_default();
     // Only a backup needs answers from this service to get to its other calls.
-    let access = (row.name == "backup").then(|| AccessServiceServer::new(Cluster(cluster.clone(), Vec::new())));
+    let access = (row.name == "backup").then(|| AccessServiceServer::new(Cluster(cluster.clone(), Vec::new(), &[])));
     let services = Server::builder()
         .layer(MapRequestLayer::new(record))
-        .add_service(ClusterServiceServer::new(Cluster(cluster, vec![check(0), check(7)])))
+        .add_service(ClusterServiceServer::new(Cluster(cluster, vec![check(0), check(7)], &[])))
         .add_optional_service(access)
         .add_service(ApplicationServiceServer::new(DocumentNode))
         .add_service(DocumentServiceServer::new(DocumentNode))

@@ -6,7 +6,6 @@
 use crate::common::snapshot;
 use crate::node;
 use crate::node::cluster::{Cluster, DIFFERENCE, check, unanswered};
-use crate::node::page::{answering, metrics};
 use crate::node::queries::RunningQueries;
 use crate::node::{DocumentNode, serve};
 use phoenixmldb_proto::admin::cluster_service_server::ClusterServiceServer;
@@ -42,8 +41,13 @@ fn alone() {
     run_all(&scripts("alone"), &setting());
 }
 
+async fn serve_cluster(cluster: Cluster) -> String {
+    let services = Server::builder().add_service(ClusterServiceServer::new(cluster));
+    serve(services.add_service(ContainerServiceServer::new(DocumentNode))).await
+}
+
 async fn fixed(cluster: ClusterSnapshot, checks: Vec<ShardCheck>) -> String {
-    serve(Server::builder().add_service(ClusterServiceServer::new(Cluster(cluster, checks)))).await
+    serve_cluster(Cluster(cluster, checks, &[])).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -71,25 +75,20 @@ async fn applications() {
     tokio::task::spawn_blocking(move || run_all(&scripts("applications"), &setting)).await.unwrap();
 }
 
-/// A cluster in three zones whose nodes show these metrics.
-async fn in_zones(pages: [String; 3]) -> ClusterSnapshot {
+fn in_zones(zones: [&str; 3]) -> ClusterSnapshot {
     let mut cluster = ClusterSnapshot { warnings: Vec::new(), ..snapshot() };
     cluster.clock_nodes = (1..=3).map(|n| format!("node{n}")).collect();
-    for ((node, page), zone) in cluster.nodes.iter_mut().zip(pages).zip(["a", "b", "c"]) {
-        (node.client_address, node.zone) = (answering(page).await, zone.into());
-    }
+    cluster.nodes.iter_mut().zip(zones).for_each(|(node, zone)| node.zone = zone.into());
     cluster
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn doctor() {
-    let well = in_zones([4, 4, 4].map(metrics)).await;
-    let mut ill = in_zones([metrics(4), metrics(130), String::new()]).await;
-    (ill.nodes[1].zone, ill.nodes[2].version) = ("a".into(), "0.2.0".into());
+    let mut ill = in_zones(["a", "a", "c"]);
+    ill.nodes[2].version = "0.2.0".into();
     let mut setting = setting();
-    setting.replace.push((ill.nodes[2].client_address.clone(), "[NODE3]".into()));
-    setting.env.push(("WELL".into(), fixed(well, Vec::new()).await));
-    setting.env.push(("ILL".into(), fixed(ill, Vec::new()).await));
+    setting.env.push(("WELL".into(), serve_cluster(Cluster(in_zones(["a", "b", "c"]), Vec::new(), &[4, 4, 4])).await));
+    setting.env.push(("ILL".into(), serve_cluster(Cluster(ill, Vec::new(), &[4, 130])).await));
     tokio::task::spawn_blocking(move || run_all(&scripts("doctor"), &setting)).await.unwrap();
 }
 

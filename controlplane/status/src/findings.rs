@@ -293,8 +293,7 @@ fn unasked(known: &Known<'_>) -> Vec<Found> {
         |name: &str| known.cluster.nodes.iter().any(|node| node.name == name && node.state() == NodeStatus::Suspect);
     let silent = known.nodes.iter().filter(|(name, _)| !is_suspect(name)).filter_map(|(name, page)| {
         let why = page.as_ref().err()?;
-        let next =
-            "run doctor where the client ports of all nodes are reachable and allow access to /metrics".to_owned();
+        let next = "check the log of that node, and its connection to the other nodes".to_owned();
         Some((format!("cannot read the metrics of {name}: {why}"), next))
     });
     silent.collect()

@@ -1,6 +1,6 @@
 //! `application`: lists and removes deployed applications.
 
-use crate::applications::{change_count, change_table, deployment_value, explained};
+use crate::applications::{change_count, change_table, deployment_value};
 use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -49,25 +49,20 @@ impl Command for Application {
         let out = global.out()?;
         let client = global.client()?;
         match self {
-            Self::Ls => match client.list_applications().await {
-                Ok(applications) => {
-                    list(&out, &applications)?;
-                    // The list is complete without the warnings, so a failure here does not fail the command.
-                    let endpoints = client.list_endpoints().await.unwrap_or_default();
-                    for warning in applications.iter().filter_map(|it| broken_warning(&it.name, &endpoints)) {
-                        out.note(&warning);
-                    }
+            Self::Ls => {
+                let applications = client.list_applications().await?;
+                list(&out, &applications)?;
+                // The list is complete without the warnings, so a failure here does not fail the command.
+                let endpoints = client.list_endpoints().await.unwrap_or_default();
+                for warning in applications.iter().filter_map(|it| broken_warning(&it.name, &endpoints)) {
+                    out.note(&warning);
                 }
-                Err(error) => return Err(explained(&client, error).await),
-            },
+            }
             Self::Rm { name, dry_run } => {
                 if !dry_run {
                     global.confirm("application", &name, "removes the application's code and static files")?;
                 }
-                match client.undeploy(&name, dry_run).await {
-                    Ok(removal) => tell_removal(&out, &removal, dry_run)?,
-                    Err(error) => return Err(explained(&client, error).await),
-                }
+                tell_removal(&out, &client.undeploy(&name, dry_run).await?, dry_run)?;
             }
         }
         Ok(Exit::Ok)

@@ -96,11 +96,8 @@ async fn check_directories(out: &Out, client: &Client, repair: bool) -> Exit {
     exit
 }
 
-/// Users who may not read a container, and clusters of earlier releases, can still compare replicas.
+/// Users who may not read a container can still compare replicas.
 fn unchecked(out: &Out, what: &str, error: &ClientError, repair: bool) -> Exit {
-    if error.code() == Some(Code::Unsupported) && !repair {
-        return Exit::Ok;
-    }
     out.note(&format!("the directories of {what} were not checked: {error}"));
     match error.code() {
         Some(Code::PermissionDenied | Code::ContainerNotFound) if !repair => Exit::Ok,

@@ -46,12 +46,9 @@ fn key_and_value(text: &str) -> Result<(String, String), String> {
 
 /// When the changed settings take effect, if that is not immediately.
 fn when_effective(settings: &[ClusterSetting]) -> Option<&'static str> {
-    let changed = || settings.iter().filter(|setting| !setting.before.is_empty());
-    if changed().any(|setting| setting.on_restart) {
-        // An older release has answered.
-        return Some("changes to the raft section take effect at startup; restart the nodes one at a time");
-    }
-    changed()
+    settings
+        .iter()
+        .filter(|setting| !setting.before.is_empty())
         .any(|setting| setting.key.starts_with("raft."))
         .then_some("changes to the raft section take effect after about five seconds; no restart is needed")
 }
@@ -90,22 +87,5 @@ impl Command for Config {
             out.note(note);
         }
         Ok(Exit::Ok)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_restart_is_requested_only_if_the_controller_asks_for_one() {
-        let note = |key: &str, before: &str, on_restart| {
-            let setting = ClusterSetting { key: key.into(), value: "80ms".into(), before: before.into(), on_restart };
-            when_effective(&[setting])
-        };
-        assert!(note("raft.heartbeatInterval", "50ms", false).unwrap().ends_with("no restart is needed"));
-        assert!(note("raft.heartbeatInterval", "50ms", true).unwrap().contains("restart the nodes"));
-        assert_eq!(note("raft.heartbeatInterval", "", true), None);
-        assert_eq!(note("sharding.repairAfter", "5min", false), None);
     }
 }

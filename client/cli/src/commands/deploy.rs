@@ -69,12 +69,12 @@ impl Command for Deploy {
             client.deploy_with_progress(&application, |remaining| line.show(&progress(remaining))).await
         };
         if self.dry_run && matches!(&outcome, Err(ClientError::Refused { .. })) {
-            // The error that follows is enough if an earlier release cannot list them.
+            // The error that follows is enough if they cannot be listed.
             self.report(&out, &client.deployment_obstacles(&application).await.unwrap_or_default())?;
         }
         let deployment = match outcome {
             Ok(deployment) => deployment,
-            Err(error) => return report_rejection(&client, error, |path| self.source(&application, path?)).await,
+            Err(error) => return report_rejection(error, |path| self.source(&application, path?)),
         };
         let url = url(&client, &deployment);
         if out.json() {

@@ -10,23 +10,15 @@ use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
 use futures::future::join_all;
+use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView};
 use phoenixmldb_client::states::NodeStatus;
-use phoenixmldb_client::{Client, Code};
 use phoenixmldb_status::attention::attention;
 use phoenixmldb_status::{Finding, Known, NodePage, Survival, findings};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::time::{sleep, timeout};
-
-/// Longest wait for the metrics of a node.
-const ANSWER_LIMIT: Duration = Duration::from_secs(2);
-
-/// Most bytes of such a page: a node with a thousand shards has a tenth of that.
-const PAGE_BYTES_MAX: u64 = 32 << 20;
+use tokio::time::sleep;
 
 /// How often a node is asked. Between two heartbeats the time since the last answer grows, and only the shortest one comes
 /// close to a round trip.
@@ -94,47 +86,14 @@ async fn ask_all(client: &Client, cluster: &ClusterSnapshot) -> Vec<(String, Res
 }
 
 async fn ask(client: &Client, node: &NodeView, pause: Duration) -> Result<Answer, String> {
-    let text = metrics(client, node).await?;
+    let metrics = async || client.get_node_metrics(&node.name).await.map_err(|error| error.to_string());
+    let text = metrics().await?;
     let mut page = NodePage::read(&text);
     for _ in 1..LOOKS {
         sleep(pause).await;
-        page = page.and_later(&NodePage::read(&metrics(client, node).await?));
+        page = page.and_later(&NodePage::read(&metrics().await?));
     }
     Ok(Answer { page, text })
-}
-
-/// The metrics of a node, through the same connection and with the same credentials as any other request.
-async fn metrics(client: &Client, node: &NodeView) -> Result<String, String> {
-    match client.get_node_metrics(&node.name).await {
-        Ok(text) => Ok(text),
-        // Older releases do not relay metrics, and require the admin permission for a call that they do not know.
-        Err(error) if matches!(error.code(), Some(Code::Unsupported | Code::PermissionDenied)) => {
-            metrics_over_http(&node.client_address).await
-        }
-        Err(error) => Err(error.to_string()),
-    }
-}
-
-/// The page `/metrics` of a node that runs an older release.
-async fn metrics_over_http(address: &str) -> Result<String, String> {
-    let get = async {
-        let mut stream = TcpStream::connect(address).await?;
-        // With HTTP/1.0 the answer comes in one piece, and the connection ends with it.
-        stream.write_all(format!("GET /metrics HTTP/1.0\r\nHost: {address}\r\n\r\n").as_bytes()).await?;
-        let mut answer = Vec::new();
-        stream.take(PAGE_BYTES_MAX).read_to_end(&mut answer).await?;
-        Ok::<_, std::io::Error>(String::from_utf8_lossy(&answer).into_owned())
-    };
-    let answer = match timeout(ANSWER_LIMIT, get).await {
-        Ok(answer) => answer.map_err(|error| format!("{address}: {error}"))?,
-        Err(_) => return Err(format!("{address}: no response within {} s", ANSWER_LIMIT.as_secs())),
-    };
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
-    match head.split(' ').nth(1) {
-        Some("200") => Ok(body.to_owned()),
-        Some(status) => Err(format!("{address}: HTTP status {status}")),
-        None => Err(format!("{address}: the response is not HTTP")),
-    }
 }
 
 fn show(out: &Out, cluster: &ClusterSnapshot, found: &[Finding]) -> Result<(), CliError> {

@@ -1,8 +1,6 @@
 //! `endpoint`: manages the queries that are served over HTTP.
 
-use crate::applications::{
-    SourceFile, endpoint_table, endpoint_value, explained, read_source, report_rejection, route,
-};
+use crate::applications::{SourceFile, endpoint_table, endpoint_value, read_source, report_rejection, route};
 use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -75,25 +73,24 @@ impl Command for Endpoint {
         let out = global.out()?;
         let client = global.client()?;
         match self {
-            Self::Ls => match client.list_endpoints().await {
-                Ok(endpoints) => list(&out, &endpoints)?,
-                Err(error) => return Err(explained(&client, error).await),
-            },
-            Self::Get { name } => match client.get_endpoint(&name).await {
-                Ok(found) if out.json() => {
+            Self::Ls => list(&out, &client.list_endpoints().await?)?,
+            Self::Get { name } => {
+                let found = client.get_endpoint(&name).await?;
+                if out.json() {
                     let mut value = endpoint_value(&found.endpoint.unwrap_or_default());
                     value["source"] = json!(found.source);
                     out.value("Endpoint", &value)?;
+                } else {
+                    out.text(&found.source)?;
                 }
-                Ok(found) => out.text(&found.source)?,
-                Err(error) => return Err(explained(&client, error).await),
-            },
+            }
             Self::Put { file, name } => return put(&out, &client, &file, name).await,
-            Self::Rm { name, if_exists } => match client.delete_endpoint(&name, if_exists).await {
-                Ok(deleted) if out.json() => out.value("Endpoint", &json!({ "name": name, "deleted": deleted }))?,
-                Ok(_) => {}
-                Err(error) => return Err(explained(&client, error).await),
-            },
+            Self::Rm { name, if_exists } => {
+                let deleted = client.delete_endpoint(&name, if_exists).await?;
+                if out.json() {
+                    out.value("Endpoint", &json!({ "name": name, "deleted": deleted }))?;
+                }
+            }
         }
         Ok(Exit::Ok)
     }
@@ -119,7 +116,7 @@ async fn put(out: &Out, client: &Client, file: &Path, name: Option<String>) -> R
         Ok(stored) => stored,
         Err(error) => {
             let source = SourceFile { name: file.display().to_string(), text };
-            return report_rejection(client, error, |_| Some(source)).await;
+            return report_rejection(error, |_| Some(source));
         }
     };
     let endpoint = stored.endpoint.unwrap_or_default();

@@ -30,13 +30,7 @@ impl Command for Finalize {
             let error = CliError::new(Exit::Unhealthy, "no control leader is reachable");
             return Err(error.next("phoenixmldb-cluster status"));
         }
-        let Some(upgrade) = &cluster.upgrade else {
-            let why = "not every node is running the new version";
-            return Err(
-                CliError::new(Exit::Refused, why).next("upgrade all nodes; see: phoenixmldb-cluster members -o wide")
-            );
-        };
-        if upgrade.generation < upgrade.target_generation {
+        if cluster.upgrade.is_some_and(|upgrade| upgrade.generation < upgrade.target_generation) {
             global.confirm("cluster", &cluster.cluster_id, "rules out a rollback to the previous version")?;
         }
         let result = client.finalize_upgrade().await?;

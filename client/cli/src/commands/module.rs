@@ -1,21 +1,20 @@
 //! `module`: stores library modules of XQuery in the cluster, where queries import them by their namespaces.
 
-use crate::applications::{may_lack_service, read_source, warn_of_broken};
+use crate::applications::{read_source, warn_of_broken};
 use crate::command::Command;
 use crate::consistency::tell_age;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use phoenixmldb_client::documents::{ListOptions, ReadOptions};
-use phoenixmldb_client::v1::{ContainerOptions, PutModuleResponse, QueryOptions};
-use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_client::v1::PutModuleResponse;
+use phoenixmldb_client::{Client, Code};
 use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, document_of, namespace_of};
-use phoenixmldb_xdm::serialize::xml::XmlWriter;
-use phoenixmldb_xdm::{EventSink, Node, ParseOptions, QName, SinkError, parse_xml};
+use phoenixmldb_xdm::{Node, ParseOptions, parse_xml};
 use phoenixmldb_xquery::NoResolver;
 use phoenixmldb_xquery::interface::Interface;
 use phoenixmldb_xquery::syntax::ast::{DeclarationKind, ModuleKind};
-use phoenixmldb_xquery::syntax::{parse_module, string_literal};
+use phoenixmldb_xquery::syntax::parse_module;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
@@ -75,9 +74,8 @@ impl Command for Module {
         let (out, client) = (global.out()?, global.client()?);
         match self {
             Self::Put { file } => {
-                let library = library(&file)?;
-                let stored = put(&client, &library).await?;
-                let namespace = library.namespace;
+                let stored = put(&client, &library(&file)?).await?;
+                let namespace = &stored.namespace;
                 if out.json() {
                     out.value("Module", &json!({ "namespace": namespace, "replaced": !stored.created }))?;
                 } else if stored.created {
@@ -107,13 +105,8 @@ impl Command for Module {
                 out.text(Node::root_of(&tree).string_value())?;
             }
             Self::Rm { namespace } => {
-                let name = name(&namespace)?;
-                match client.delete_module(&namespace, false).await {
-                    Err(error) if may_lack_service(&error) => {
-                        client.delete_document(MODULES_CONTAINER, &name, false).await?;
-                    }
-                    deleted => warn_of_broken(&out, &deleted?.broken_endpoints),
-                }
+                name(&namespace)?;
+                warn_of_broken(&out, &client.delete_module(&namespace, false).await?.broken_endpoints);
             }
         }
         Ok(Exit::Ok)
@@ -124,11 +117,9 @@ fn name(namespace: &str) -> Result<String, CliError> {
     document_of(namespace).map(|name| name.to_string()).map_err(|error| CliError::usage(error.to_string()))
 }
 
-async fn put(client: &Client, library: &Library) -> Result<PutModuleResponse, CliError> {
-    let name = name(&library.namespace)?;
+async fn put(client: &Client, text: &str) -> Result<PutModuleResponse, CliError> {
     // The modules that it imports may be stored later.
-    match client.put_module(&library.text, true).await {
-        Err(error) if may_lack_service(&error) => Ok(put_as_document(client, &name, library).await?),
+    match client.put_module(text, true).await {
         // The same exit status as for an error that `library` finds.
         Err(error) if error.code() == Some(Code::QueryStatic) => {
             let error = CliError::from(error);
@@ -139,43 +130,8 @@ async fn put(client: &Client, library: &Library) -> Result<PutModuleResponse, Cl
     }
 }
 
-/// Stores a module on a server that has no `PutModule`.
-async fn put_as_document(client: &Client, name: &str, library: &Library) -> Result<PutModuleResponse, ClientError> {
-    let put = || client.put_document(MODULES_CONTAINER, name, library.document.clone());
-    let stored = match put().await {
-        // Only the first module needs the permission to create the container.
-        Err(error) if error.code() == Some(Code::ContainerNotFound) => {
-            client.create_container(MODULES_CONTAINER, ContainerOptions::default(), true).await?;
-            put().await?
-        }
-        stored => stored?,
-    };
-    let error = if library.has_imports { import_error(client, &library.namespace).await } else { None };
-    Ok(PutModuleResponse {
-        namespace: library.namespace.clone(),
-        created: stored.created,
-        broken_endpoints: Vec::new(),
-        warning: error.map(|error| error.to_string()).unwrap_or_default(),
-    })
-}
-
-/// The static error of a query that imports a stored module.
-async fn import_error(client: &Client, namespace: &str) -> Option<ClientError> {
-    let literal = string_literal(namespace);
-    let plan = client.explain(&format!("import module {literal}; ()"), Vec::new(), QueryOptions::default()).await;
-    plan.err().filter(|error| error.code() == Some(Code::QueryStatic))
-}
-
-struct Library {
-    namespace: String,
-    text: String,
-    /// The document that stores the module.
-    document: String,
-    has_imports: bool,
-}
-
 /// Reads a module. Errors: the file has no library module, or one that imports nothing and does not compile.
-fn library(file: &Path) -> Result<Library, CliError> {
+fn library(file: &Path) -> Result<String, CliError> {
     let text = read_source(file)?;
     let wrong = |why: String| CliError::usage(why).next("a module begins with: module namespace shop = \"urn:shop\";");
     let module = parse_module(&text, None).map_err(|error| wrong(error.to_string()))?;
@@ -186,15 +142,8 @@ fn library(file: &Path) -> Result<Library, CliError> {
     if !has_imports && let Err(error) = Interface::of(&text, &NoResolver) {
         return Err(CliError::usage(error.to_string()).next("correct the module; no query could import it"));
     }
-    let mut writer = XmlWriter::default();
-    let mut write = || {
-        writer.start_element(&QName::local("module"))?;
-        writer.attribute(&QName::local("namespace"), uri, false)?;
-        writer.text(&text)?;
-        writer.end_element()
-    };
-    write().map_err(|error: SinkError| wrong(error.to_string()))?;
-    Ok(Library { namespace: uri.to_string(), document: writer.into_text(), has_imports, text })
+    name(uri)?;
+    Ok(text)
 }
 
 /// The namespaces of all modules, sorted.

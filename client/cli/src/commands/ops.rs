@@ -76,9 +76,6 @@ impl Command for Ops {
         match self {
             Self::Ls => list(&out, &snapshot(&client).await?),
             Self::Wait { id } => {
-                if id == "erase" {
-                    check_erases(&snapshot(&client).await?)?;
-                }
                 let end = follow(&out, &client, &id, global.timeout).await?;
                 if let Some(container) = id.strip_prefix("index-") {
                     check_indexes(&client, container, &end).await?;
@@ -212,21 +209,6 @@ async fn check_indexes(client: &Client, container: &str, end: &End) -> Result<()
     }
     let indexes = client.list_indexes(container).await.unwrap_or_default();
     indexes.iter().find_map(|index| super::index::build_error(container, index)).map_or(Ok(()), Err)
-}
-
-/// A cluster that does not erase lists no such operation, which must not pass for a confirmation.
-fn check_erases(cluster: &ClusterSnapshot) -> Result<(), CliError> {
-    if cluster
-        .upgrade
-        .as_ref()
-        .is_some_and(|upgrade| upgrade.generation < phoenixmldb_types::Feature::Erasure.generation())
-    {
-        let why = "this cluster does not erase purged data from its files yet";
-        return Err(
-            CliError::new(Exit::Refused, why).next("upgrade all nodes, finalize the upgrade, and repeat the purge")
-        );
-    }
-    Ok(())
 }
 
 /// Whether every healthy node has composed a heartbeat within the last `span`.

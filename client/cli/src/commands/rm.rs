@@ -104,7 +104,7 @@ async fn has_history(client: &Client, container: &str, name: &str) -> Result<boo
 /// Keeps a purge that will be denied from deleting anything. While the documents exist, a permitted purge is refused.
 async fn check_purgeable(client: &Client, container: &str, documents: Documents) -> Result<(), ClientError> {
     match client.purge_history(container, documents).await {
-        Err(error) if matches!(error.code(), Some(Code::PermissionDenied | Code::Unsupported)) => Err(error),
+        Err(error) if error.code() == Some(Code::PermissionDenied) => Err(error),
         _ => Ok(()),
     }
 }

@@ -45,8 +45,9 @@ fn security(level: &str) -> SecurityView {
     }
 }
 
-/// A node that always answers with the same view of the cluster, and the same comparison of its copies.
-pub(crate) struct Cluster(pub(crate) ClusterSnapshot, pub(crate) Vec<ShardCheck>);
+/// A node that always answers with the same view of the cluster, the same comparison of its copies, and the same metrics: how many
+/// milliseconds each node waits for a quorum. Further nodes do not respond.
+pub(crate) struct Cluster(pub(crate) ClusterSnapshot, pub(crate) Vec<ShardCheck>, pub(crate) &'static [u32]);
 
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
@@ -127,9 +128,17 @@ impl ClusterServiceStub for Cluster {
 
     async fn get_node_metrics(
         &self,
-        _: Request<GetNodeMetricsRequest>,
+        request: Request<GetNodeMetricsRequest>,
     ) -> Result<Response<GetNodeMetricsResponse>, Status> {
-        Err(Status::unimplemented("as in older releases, the metrics are served over HTTP only"))
+        let name = request.into_inner().node;
+        let Some((_, ms)) = self.0.nodes.iter().zip(self.2).find(|(node, _)| node.name == name) else {
+            return Err(PublicError::new(Code::Refused, format!("{name} does not respond")).into());
+        };
+        let text = format!(
+            "phoenixmldb_raft_leader{{group=\"shard-0\"}} 1\nphoenixmldb_raft_contact_age_seconds{{group=\"shard-0\"}} {}\n",
+            f64::from(*ms) / 1e3
+        );
+        Ok(Response::new(GetNodeMetricsResponse { text, ..GetNodeMetricsResponse::default() }))
     }
 
     async fn get_security(&self, _: Request<GetSecurityRequest>) -> Result<Response<GetSecurityResponse>, Status> {
@@ -207,16 +216,16 @@ impl ClusterServiceStub for Cluster {
         request: Request<ChangeSettingsRequest>,
     ) -> Result<Response<ChangeSettingsResponse>, Status> {
         let changes = request.into_inner().changes;
-        let known = [("sharding.repairAfter", "5min", false), ("raft.heartbeatInterval", "50ms", true)];
+        let known = [("sharding.repairAfter", "5min"), ("raft.heartbeatInterval", "50ms")];
         if let Some(key) = changes.keys().find(|key| !known.iter().any(|(known, ..)| known == key)) {
             let refusal = PublicError::new(Code::InvalidArgument, format!("there is no setting {key:?}"));
             return Err(refusal.help("phoenixmldb-cluster config show").into());
         }
-        let setting = |(key, value, on_restart): (&str, &str, bool)| ClusterSetting {
+        let setting = |(key, value): (&str, &str)| ClusterSetting {
             key: key.into(),
             value: changes.get(key).map_or(value, String::as_str).into(),
             before: changes.get(key).map_or("", |_| value).into(),
-            on_restart,
+            on_restart: false,
         };
         Ok(Response::new(ChangeSettingsResponse { settings: known.map(setting).to_vec() }))
     }

@@ -9,15 +9,12 @@ mod applications;
 mod changes;
 pub(crate) mod cluster;
 pub(crate) mod indexes;
-pub(crate) mod page;
 pub(crate) mod queries;
 mod rules;
 
 use phoenixmldb_proto::v1::*;
 use phoenixmldb_proto::{ErrorClass, PublicError};
 use phoenixmldb_types::Code;
-use phoenixmldb_types::xquery_module::MODULES_CONTAINER;
-use std::sync::atomic::{AtomicBool, Ordering};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::server::Router;
 use tonic::{Request, Response, Status};
@@ -60,8 +57,6 @@ fn elsewhere(id: &str) -> PublicError {
 
 /// Ends the ID of a transaction that is not serializable.
 const SNAPSHOT_SUFFIX: &str = "-snapshot";
-
-static HAS_MODULES_CONTAINER: AtomicBool = AtomicBool::new(false);
 
 /// Notified when the query `'forever'` has begun in a transaction. It never ends.
 pub(crate) static STALLED: tokio::sync::Notify = tokio::sync::Notify::const_new();
@@ -234,16 +229,11 @@ impl DocumentServiceStub for DocumentNode {
         if put.content.starts_with(b"<invalid") {
             return rules::put_invalid(&put);
         }
-        let is_module = put.container == MODULES_CONTAINER;
-        // No module has been stored, so `module put` has to create its container.
-        if is_module && !HAS_MODULES_CONTAINER.load(Ordering::Relaxed) {
-            return Err(PublicError::new(Code::ContainerNotFound, "container xquery-modules does not exist").into());
-        }
         if put.overwrite == Some(false) && put.name == "o1.xml" {
             return Err(PublicError::new(Code::DocumentExists, "document orders/o1.xml exists").into());
         }
         let document = Some(replaceable(&put.container, &put.name, put.if_version)?);
-        Ok(Response::new(PutDocumentResponse { document, created: is_module }))
+        Ok(Response::new(PutDocumentResponse { document, created: false }))
     }
 
     async fn put_documents(&self, put: Request<PutDocumentsRequest>) -> Answer<PutDocumentsResponse> {
@@ -313,7 +303,6 @@ impl ContainerServiceStub for DocumentNode {
                 PublicError::new(Code::ContainerExists, "container \"plain\" exists, with other options").into()
             );
         }
-        HAS_MODULES_CONTAINER.fetch_or(create.name == MODULES_CONTAINER, Ordering::Relaxed);
         let container = ContainerInfo { name: create.name, options: create.options, ..ContainerInfo::default() };
         Ok(Response::new(CreateContainerResponse { container: Some(container), created: true }))
     }

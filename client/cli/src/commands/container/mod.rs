@@ -340,13 +340,10 @@ fn print_rules(out: &Out, rules: &ContainerRules) -> Result<(), CliError> {
 /// The statistics of a container. They take a scan, which can time out where counting does not, so their absence is
 /// only noted.
 async fn statistics(out: &Out, client: &Client, name: &str, per_shard: bool) -> GetContainerResponse {
-    let why = match client.get_container_statistics(name, per_shard).await {
-        Ok(response) if response.statistics.is_some() => return response,
-        Ok(_) => "a node runs an older release; complete the rolling upgrade".to_owned(),
-        Err(error) => format!("{error}; a large container needs a longer --timeout"),
-    };
-    out.note(&format!("note: statistics are unavailable: {why}"));
-    GetContainerResponse::default()
+    client.get_container_statistics(name, per_shard).await.unwrap_or_else(|error| {
+        out.note(&format!("note: statistics are unavailable: {error}; a large container needs a longer --timeout"));
+        GetContainerResponse::default()
+    })
 }
 
 async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result<(), CliError> {

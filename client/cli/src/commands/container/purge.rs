@@ -16,7 +16,7 @@ struct Doomed {
     id: u64,
     /// `None`: the container is not deleted yet.
     deleted_ms: Option<u64>,
-    /// `None`: a shard is unavailable, or runs an earlier release. That must not prevent the purge.
+    /// `None`: a shard is unavailable. That must not prevent the purge.
     documents: Option<u64>,
     bytes: Option<u64>,
 }
@@ -35,7 +35,6 @@ impl Doomed {
 async fn find(client: &Client, name: &str, id: Option<u64>) -> Result<Vec<Doomed>, CliError> {
     let is_meant = |found: u64| id.is_none_or(|id| id == found);
     let mut doomed = Vec::new();
-    // This comes first, so that nothing is deleted through a node that cannot purge.
     for deleted in client.list_deleted_containers().await?.iter().filter(|one| one.name == name && is_meant(one.id)) {
         let size = client.deleted_container_size(deleted.id).await.ok();
         doomed.push(Doomed {

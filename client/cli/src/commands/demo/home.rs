@@ -75,11 +75,6 @@ impl Home {
         Ok(Self(path))
     }
 
-    /// The default folder of release 0.1.0, which all users shared.
-    pub(super) fn shared() -> Self {
-        Self(std::env::temp_dir().join("phoenixmldb-demo"))
-    }
-
     /// The folders in which the demos of this user may run.
     pub(super) fn all() -> Vec<PathBuf> {
         let Ok(own) = Self::new(None) else { return Vec::new() };
@@ -129,8 +124,7 @@ impl Home {
             }
             if !names.is_empty() && !names.iter().any(|name| name == MARKER) {
                 let why = format!("contains {:?} but no {MARKER}, so it may belong to a real cluster", names[0]);
-                let next = "choose an empty directory; if it holds a demo of version 0.1.0, run demo --stop --data DIR and delete it";
-                return Err(self.refused(&why).next(next));
+                return Err(self.refused(&why));
             }
             self.stop().await?;
         }

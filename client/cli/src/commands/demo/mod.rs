@@ -228,16 +228,15 @@ fn leave_running(home: &Home, cluster: &mut LocalCluster, context: Context) -> R
     Ok(())
 }
 
-/// `demo --stop`. Without `--data` three folders are tried: the default one, that of the last demo, and that of release
-/// 0.1.0.
+/// `demo --stop`. Without `--data` it tries the default folder, and then that of the last demo.
 async fn stop(home: Home, is_given: bool) -> Result<Exit, CliError> {
     let mut stopped = home.stop().await?;
-    let others = if is_given { [None, None] } else { [home.pointed_to(), Some(Home::shared())] };
-    for other in others.into_iter().flatten() {
-        if stopped == 0 {
-            // An error is none here: the folder may be gone, or belong to another user.
-            stopped = other.stop().await.unwrap_or(0);
-        }
+    if stopped == 0
+        && !is_given
+        && let Some(other) = home.pointed_to()
+    {
+        // An error is none here: the folder may be gone, or belong to another user.
+        stopped = other.stop().await.unwrap_or(0);
     }
     // Without it the next command talks to the cluster that it talked to before the demo.
     if stopped > 0 || !is_given {

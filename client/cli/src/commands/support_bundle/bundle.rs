@@ -124,11 +124,6 @@ impl Bundle {
     fn add_node(&mut self, name: &str, node: &GetNodeMetricsResponse) -> Result<(), CliError> {
         let directory = format!("nodes/{}", file_name(name));
         self.files.insert(format!("{directory}/metrics.txt"), node.text.clone());
-        if node.configuration.is_empty() {
-            let why = "that node, or the node that relays its answer, runs an older release";
-            self.add_missing(format!("the configuration of {name}"), why);
-            return Ok(());
-        }
         self.add_json(&format!("{directory}/configuration.json"), "Configuration", &node.configuration)
     }
 }
