@@ -19,11 +19,7 @@ pub(crate) enum Config {
 Examples:
   phoenixmldb-cluster config show
   phoenixmldb-cluster config show --json")]
-    Show {
-        /// Show cluster settings; this is the default
-        #[arg(long, hide = true)]
-        cluster: bool,
-    },
+    Show,
     /// Change one or more settings atomically
     #[command(after_help = "\
 Examples:
@@ -56,7 +52,7 @@ fn when_effective(settings: &[ClusterSetting]) -> Option<&'static str> {
 impl Command for Config {
     fn aim(&self) -> String {
         match self {
-            Self::Show { .. } => "show the cluster settings".to_owned(),
+            Self::Show => "show the cluster settings".to_owned(),
             Self::Set { .. } => "change the cluster settings".to_owned(),
         }
     }
@@ -64,7 +60,7 @@ impl Command for Config {
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client) = (global.out()?, global.client()?);
         let (changes, is_shown) = match self {
-            Self::Show { .. } => (Vec::new(), true),
+            Self::Show => (Vec::new(), true),
             Self::Set { changes } => (changes, false),
         };
         let settings = client.change_settings(changes).await?;

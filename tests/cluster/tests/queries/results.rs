@@ -106,7 +106,7 @@ pub(super) async fn queries_over_all_shards_are_complete_and_ordered(servers: &S
     let (code, text) = refused(&cli(&at, &["query", "1 +"]));
     assert_eq!(code, 3);
     assert!(text.contains("XPST0003"), "{text}");
-    assert_eq!(ok(&cli(&at, &["query", "--method", "json", "map { 'a': 1 }"])), "{\"a\":1}\n");
+    assert_eq!(ok(&cli(&at, &["query", "-o", "json", "map { 'a': 1 }"])), "{\"a\":1}\n");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

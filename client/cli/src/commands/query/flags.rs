@@ -1,11 +1,9 @@
-//! The flags of `query`, and what they say whether the query runs in a cluster or on this machine: its text and its
-//! output method.
+//! The flags of `query`, and the text of the query, whether it runs in a cluster or on this machine.
 
 use crate::commands::txn::Isolation;
 use crate::consistency::Reads;
 use crate::error::CliError;
 use crate::files::read_text;
-use crate::output::Output;
 use crate::values::moment;
 use phoenixmldb_types::units::size_bytes;
 use phoenixmldb_xdm::serialize::csv_layout::Layout;
@@ -61,9 +59,6 @@ pub(crate) struct Query {
     /// Run the query, and print its plan and each shard's access path to stderr
     #[arg(long, conflicts_with_all = ["explain", "timing", "input", "local"])]
     pub(super) profile: bool,
-    /// Output method; same as -o
-    #[arg(long, hide = true, value_parser = ["xml", "html", "xhtml", "text", "json", "adaptive", "csv"])]
-    method: Option<String>,
     /// Field delimiter of CSV output: one character, or tab [default: a comma]
     #[arg(long, value_name = "CHAR", value_parser = delimiter)]
     pub(super) delimiter: Option<char>,
@@ -113,7 +108,7 @@ pub(crate) struct ClusterFlags {
 pub(crate) struct BulkFlags {
     /// Run an update of any number of documents in atomic, resumable batches; --timeout applies to each batch
     #[arg(long = "bulk", id = "bulk", conflicts_with_all = [
-        "local_only", "explain", "indent", "max_results", "truncate", "timing", "profile", "method", "consistency", "at",
+        "local_only", "explain", "indent", "max_results", "truncate", "timing", "profile", "consistency", "at",
         "allow_partial", "records", "collation", "no_optimize",
     ])]
     pub(super) is_on: bool,
@@ -198,10 +193,5 @@ impl Query {
             (None, None) => return Err(CliError::usage("no query given")),
         };
         Ok(Source { text: text.replace("\r\n", "\n").replace('\r', "\n"), name })
-    }
-
-    /// The name of the output method, from `--method` or `--output`. `None`: the query declares it.
-    pub(super) fn method(&self, output: Option<Output>) -> Option<&str> {
-        self.method.as_deref().or(output.map(Output::method))
     }
 }

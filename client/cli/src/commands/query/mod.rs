@@ -36,12 +36,12 @@ impl Command for Query {
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, output) = (global.out_of_query()?, global.output());
         let is_table = output.is_some_and(Output::is_table);
-        if is_table && (self.bulk.is_on || self.cluster.records || self.method(None).is_some()) {
-            let error = CliError::usage("a table cannot be combined with --bulk, --records or --method");
+        if is_table && (self.bulk.is_on || self.cluster.records) {
+            let error = CliError::usage("a table cannot be combined with --bulk or --records");
             return Err(error.next("remove that flag, or -o"));
         }
         let has_csv_flags = self.delimiter.is_some() || self.no_escape_formulas;
-        if has_csv_flags && (is_table || self.method(output) != Some("csv")) {
+        if has_csv_flags && (is_table || output.map(Output::method) != Some("csv")) {
             return Err(CliError::usage("--delimiter and --no-escape-formulas apply only to CSV").next("add -o csv"));
         }
         if self.is_local() {
@@ -65,7 +65,7 @@ impl Command for Query {
             truncate: self.truncate,
             allow_partial: self.cluster.allow_partial,
             at_timestamp: self.cluster.at,
-            method: self.method(output).unwrap_or_default().to_owned(),
+            method: output.map(Output::method).unwrap_or_default().to_owned(),
             indent: self.indent,
             json_nodes: self.json_nodes,
             value_types: false,

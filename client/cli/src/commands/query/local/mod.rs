@@ -216,7 +216,7 @@ impl Job {
     /// The output parameters that the query declares, overridden by the command line.
     fn parameters(&self, query: &Query) -> phoenixmldb_xdm::error::Result<Parameters> {
         let mut parameters = item_parameters(query.static_context(), &*self.files)?;
-        if let Some(method) = self.flags.method(self.output) {
+        if let Some(method) = self.output.map(Output::method) {
             parameters.set("method", method)?;
         }
         parameters.indent |= self.flags.indent;
