@@ -28,7 +28,7 @@ pub(crate) struct SplitShard {
     /// Number of shards that replace it, 2 to 16 [default: 2]
     #[arg(long, value_name = "NUMBER", conflicts_with = "total")]
     into: Option<u32>,
-    /// Split the widest shards, one at a time, until the cluster has this many
+    /// Split the widest shards until the cluster has this many
     #[arg(long, value_name = "NUMBER", conflicts_with = "shard", value_parser = clap::value_parser!(u32).range(1..))]
     total: Option<u32>,
     /// Show the plan and its estimated duration without splitting
