@@ -104,11 +104,6 @@ pub(crate) fn ignored_settings(cluster: &ClusterSnapshot) -> impl Iterator<Item 
     cluster.warnings.iter().filter(move |warning| warning.split_once(": ").is_some_and(|(name, _)| is_node(name)))
 }
 
-/// The warnings of the cluster. Earlier releases tell even a standalone database to add nodes.
-pub(crate) fn warnings(cluster: &ClusterSnapshot) -> Vec<&String> {
-    if is_single(cluster) { ignored_settings(cluster).collect() } else { cluster.warnings.iter().collect() }
-}
-
 /// The figure that shades the shard map.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Heat {

@@ -207,7 +207,7 @@ pub fn all() -> [ClusterSnapshot; 6] {
     [healthy(), degraded(), forming(), single(), alone(), large()]
 }
 
-/// A healthy cluster in which node1 has a long queue, node2 is short of memory, and node3 runs an older release.
+/// A healthy cluster in which node1 has a long queue, node2 is short of memory, and node3 reports no memory limit.
 #[must_use]
 pub fn overloaded() -> ClusterSnapshot {
     let mut cluster = healthy();

@@ -70,8 +70,8 @@ fn data_nodes(cluster: &ClusterSnapshot) -> impl Iterator<Item = &NodeView> {
         .filter(|node| node.data && node.state() != NodeStatus::Down && node.state() != NodeStatus::Joining)
 }
 
-/// Whether no move of a copy or of a leadership would make the data nodes more even, and none is under way. Nodes of
-/// release 0.1.0 do not say so: there, the numbers of two data nodes differ by one at most.
+/// Whether no move of a copy or of a leadership would make the data nodes more even, and none is under way. Only the
+/// control leader knows that. In the view of another node, the numbers of two data nodes have to differ by one at most.
 #[must_use]
 pub fn balanced(cluster: &ClusterSnapshot) -> bool {
     if let Some(balance) = &cluster.balance {

@@ -94,7 +94,7 @@ pub fn document_label(document: &ContendedDocument) -> String {
 #[must_use]
 pub fn incompleteness(statistics: &ListQueryStatisticsResponse) -> Option<String> {
     let nodes = statistics.missing_nodes.join(", ");
-    (!nodes.is_empty()).then(|| format!("no statistics from {nodes} (not responding, or an older release)"))
+    (!nodes.is_empty()).then(|| format!("no statistics from {nodes} (not responding)"))
 }
 
 #[must_use]

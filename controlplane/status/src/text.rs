@@ -4,7 +4,7 @@
 use super::attention::{Attention, attention};
 use super::health::{is_cut_off, shards_state};
 use super::survival::Survival;
-use crate::facts::{announced, lag_entries, warnings};
+use crate::facts::{announced, lag_entries};
 use crate::format::{abridged, span};
 use crate::limits::{FINDINGS_PER_KIND_MAX, UNCOUNTED_NODES_MAX};
 use crate::operations;
@@ -72,12 +72,7 @@ fn leader_line(cluster: &ClusterSnapshot) -> String {
 
 /// The state of an unfinished upgrade.
 fn upgrade_line(cluster: &ClusterSnapshot) -> Option<String> {
-    let Some(upgrade) = &cluster.upgrade else {
-        let mut versions = cluster.nodes.iter().map(|node| &node.version).filter(|version| !version.is_empty());
-        let first = versions.next()?;
-        let text = "Upgrade: in progress; the control leader still runs the previous version";
-        return versions.any(|version| version != first).then(|| text.to_owned());
-    };
+    let upgrade = cluster.upgrade.as_ref()?;
     let generation = upgrade.generation;
     let waiting = upgrade.waiting_for.join(", ");
     match (upgrade.state.as_str(), waiting.is_empty()) {
@@ -247,10 +242,9 @@ pub fn details(cluster: &ClusterSnapshot) -> String {
         line("Recently removed:".to_owned());
         removed.iter().for_each(|node| line(format!("  {node}")));
     }
-    let warnings = warnings(cluster);
-    if !warnings.is_empty() {
+    if !cluster.warnings.is_empty() {
         line("Warnings:".to_owned());
-        warnings.iter().for_each(|warning| line(format!("  {warning}")));
+        cluster.warnings.iter().for_each(|warning| line(format!("  {warning}")));
     }
     text
 }

@@ -32,7 +32,7 @@ fn node_figures(load: Option<&NodeLoad>) -> [String; 6] {
     let unknown = || UNKNOWN.to_owned();
     match load {
         None => NODE_HEADINGS.map(|_| unknown()),
-        // An older release reports only the memory of its process.
+        // The node admits no queries, or does not know its memory.
         Some(load) if load.memory_limit_bytes == 0 => {
             [unknown(), unknown(), unknown(), bytes(load.memory_bytes), unknown(), unknown()]
         }

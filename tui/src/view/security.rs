@@ -22,7 +22,7 @@ fn or_none(model: &Model, lines: Vec<Line<'static>>) -> Vec<Line<'static>> {
 
 /// Whether the cluster has no users, and serves hosts that nobody has chosen. An empty cluster has nothing to disclose.
 pub(super) fn is_unsecured(cluster: &ClusterSnapshot) -> bool {
-    // What follows a semicolon is about users. Earlier releases send no details at the level open.
+    // What follows a semicolon is about users. A node of 0.6.0 sends no details at the level open.
     let has_users = cluster.security.contains(';');
     let is_everything = |host: &String| host.parse().is_ok_and(|network: Network| network.is_everything());
     cluster.security_details.as_ref().map_or(cluster.security == "open", |view| {
