@@ -6,7 +6,7 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::Out;
 use phoenixmldb_import::make_private;
-use phoenixmldb_import::replace;
+use phoenixmldb_types::files::replace;
 use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE, PEER_PORT_DEFAULT};
 use phoenixmldb_types::{ClusterId, NodeName, shell};
 use std::path::{Path, PathBuf};

@@ -7,7 +7,7 @@
 use crate::error::CliError;
 use crate::exit::Exit;
 use phoenixmldb_backup::job::extended;
-use phoenixmldb_import::replace;
+use phoenixmldb_types::files::replace;
 use phoenixmldb_types::intent::{CLIENT_PORT_DEFAULT, peer_address};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

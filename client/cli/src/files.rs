@@ -2,7 +2,7 @@
 
 use crate::error::CliError;
 use phoenixmldb_backup::job::extended;
-use phoenixmldb_import::replace;
+use phoenixmldb_types::files::replace;
 use std::path::Path;
 
 /// Reads a file. `-` is standard input.

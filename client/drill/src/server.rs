@@ -12,10 +12,11 @@ use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_types::RaftId;
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use phoenixmldb_types::drill::{DRILL_FILE, FaultRequest, Faults};
+use phoenixmldb_types::files::replace_with;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -149,8 +150,7 @@ impl Server {
         let asked = FaultRequest { until_ms: SystemClock.wall_ms() + FAULTS_MS, faults };
         let text = serde_json::to_vec(&asked).map_err(|error| DrillError::folder(&self.folder, error.to_string()))?;
         let (file, new) = (self.folder.join(DRILL_FILE), self.folder.join(format!("{DRILL_FILE}.new")));
-        fs::write(&new, text)
-            .and_then(|()| fs::rename(&new, &file))
+        replace_with(&file, &new, false, |new| new.write_all(&text))
             .map_err(DrillError::io("the node's data directory"))?;
         Ok(Broken { server: self.clone(), how: How::Disturbed })
     }

@@ -1,7 +1,7 @@
 //! Reads and replaces single files.
 
-use phoenixmldb_backup::storage::sync_entry;
-use std::io::{ErrorKind, Write};
+use phoenixmldb_types::files::{replace_with, sync_entry};
+use std::io::Write;
 use std::path::Path;
 
 /// Reads JSON that people may have edited, and saved with a byte order mark. Error: says what is wrong.
@@ -49,17 +49,10 @@ pub fn make_private(folder: &Path) -> std::io::Result<()> {
     missing.into_iter().try_for_each(sync_entry)
 }
 
-/// Replaces a file atomically and durably. The new one is written to `partial`, which has to be on the same disk. A symbolic
-/// link is replaced, not followed. With `is_private` only the owner can read the file, from its first byte on.
-pub fn replace(file: &Path, partial: &Path, bytes: &[u8], is_private: bool) -> std::io::Result<()> {
-    write_and_rename(file, partial, is_private, |new| new.write_all(bytes).and_then(|()| new.sync_all()))?;
-    sync_entry(file)
-}
-
-/// As [`replace`], for one of many private files. They are durable only after [`sync_tree`], which is much faster than a
+/// Atomically replaces one of many private files. They are durable only after [`sync_tree`], which is much faster than a
 /// sync for each.
 pub fn replace_unsynced(file: &Path, partial: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    write_and_rename(file, partial, true, |new| new.write_all(bytes))
+    replace_with(file, partial, true, |new| new.write_all(bytes))
 }
 
 /// Makes a directory durable, with everything below it.
@@ -85,26 +78,4 @@ pub fn sync_tree(root: &Path) -> std::io::Result<()> {
         }
     }
     sync_entry(root)
-}
-
-fn write_and_rename(
-    file: &Path,
-    partial: &Path,
-    is_private: bool,
-    write: impl FnOnce(&mut fs_err::File) -> std::io::Result<()>,
-) -> std::io::Result<()> {
-    let mut options = if is_private { private_file() } else { fs_err::OpenOptions::new() };
-    options.write(true).create_new(true);
-    let opened = options.open(partial).or_else(|error| match error.kind() {
-        // A process that was killed may have left its partial file.
-        ErrorKind::AlreadyExists => fs_err::remove_file(partial).and_then(|()| options.open(partial)),
-        _ => Err(error),
-    });
-    let written = opened.and_then(|mut file| write(&mut file));
-    let done = written.and_then(|()| fs_err::rename(partial, file));
-    if done.is_err() {
-        // The first error is returned, whether this works or not.
-        drop(std::fs::remove_file(partial));
-    }
-    done
 }

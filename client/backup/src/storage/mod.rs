@@ -12,6 +12,5 @@ mod volumes;
 pub use inspect::{Inventory, ListedBackup, RepositoryCheck, UnusableFile};
 pub use keys::create_key;
 pub use locations::{ReadGuard, Storage, shown};
-pub use new_file::sync_entry;
 pub use origin::Origin;
 pub use pipes::{check_one_input, is_dash};

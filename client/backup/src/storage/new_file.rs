@@ -1,11 +1,12 @@
 //! A file that appears under its name when it is whole. Until then it has another name, and no failure leaves it
-//! behind.
+//! behind. It is not a `tempfile`, because a lock on the fixed `.partial` name has to keep a second backup out.
 
 use crate::job::extended;
 use crate::job::random::random_name;
 use crate::job::{Cause, JobError};
 use crate::limits::{ABANDONED_AFTER_MS, UNSYNCED_BYTES_MAX};
 use fs_err::File;
+use phoenixmldb_types::files::sync_entry;
 use phoenixmldb_types::shell;
 use std::fs::{Permissions, TryLockError};
 use std::io::{ErrorKind, Write};
@@ -59,17 +60,6 @@ fn is_shared(folder: &Path) -> bool {
 fn is_named(file: &File, name: &Path) -> bool {
     let (Ok(open), Ok(named)) = (file.metadata(), name.symlink_metadata()) else { return false };
     (open.dev(), open.ino()) == (named.dev(), named.ino())
-}
-
-/// Makes the name of a new file or directory durable.
-pub fn sync_entry(path: &Path) -> std::io::Result<()> {
-    // Windows cannot open a directory, and neither can a user who may only write to it.
-    let Ok(directory) = fs_err::File::open(folder_of(path)) else { return Ok(()) };
-    match directory.sync_all() {
-        // Some network file systems do not sync directories.
-        Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
-        synced => synced,
-    }
 }
 
 /// Creates a directory unless it exists. Only its owner can use it, or also the group that shares its parent.

@@ -68,7 +68,7 @@ impl NewArchive {
             self.partial.persist_noclobber(&self.path)
         };
         persisted.map_err(|failed| failure(&self.path, &failed.error))?;
-        phoenixmldb_import::sync_entry(&self.path).map_err(|error| failure(&self.path, &error))
+        phoenixmldb_types::files::sync_entry(&self.path).map_err(|error| failure(&self.path, &error))
     }
 }
 

@@ -3,7 +3,8 @@
 use crate::error::CliError;
 use crate::exit::Exit;
 use phoenixmldb_backup::job::extended;
-use std::io::{self, ErrorKind, Write};
+use phoenixmldb_types::files::{replace, replace_with};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 /// Largest file that is read, in bytes: many times a cursor with the longest document name.
@@ -22,7 +23,9 @@ impl CursorFile {
         let cursor = read(path)?;
         let file = Self { path: path.to_owned(), partial: extended(path, ".partial"), cursor };
         // Otherwise every run would print its first page before it fails.
-        file.create_partial().and_then(|_| fs_err::remove_file(&file.partial)).map_err(|error| CliError::io(&error))?;
+        replace_with(&file.partial, &file.partial, true, |_| Ok(()))
+            .and_then(|()| fs_err::remove_file(&file.partial))
+            .map_err(|error| CliError::io(&error))?;
         Ok(file)
     }
 
@@ -32,27 +35,9 @@ impl CursorFile {
 
     pub(super) fn save(&mut self, cursor: &str) -> Result<(), CliError> {
         if self.cursor() != Some(cursor) {
-            self.replace(cursor).map_err(|error| CliError::io(&error))?;
+            replace(&self.path, &self.partial, format!("{cursor}\n").as_bytes(), true)
+                .map_err(|error| CliError::io(&error))?;
             self.cursor = Some(cursor.to_owned());
-        }
-        Ok(())
-    }
-
-    /// Creates a new file, so that a symbolic link in its place is not followed.
-    fn create_partial(&self) -> io::Result<fs_err::File> {
-        // If a leftover cannot be removed, creating the file reports it.
-        drop(fs_err::remove_file(&self.partial));
-        phoenixmldb_import::private_file().create_new(true).open(&self.partial)
-    }
-
-    fn replace(&self, cursor: &str) -> io::Result<()> {
-        let mut file = self.create_partial()?;
-        writeln!(file, "{cursor}")?;
-        file.sync_all()?;
-        fs_err::rename(&self.partial, &self.path)?;
-        // Losing a later rename only repeats events, but losing the first would restart the feed and skip some.
-        if self.cursor.is_none() {
-            phoenixmldb_import::sync_entry(&self.path)?;
         }
         Ok(())
     }
