@@ -1,4 +1,5 @@
-//! Bars, sparklines, and text fitted into columns. Truncated text ends with `…`.
+//! Bars, sparklines, and text fitted into columns. Truncated text ends with `…`. `unicode-truncate` is not used, because
+//! it asserts that the widths of graphemes add up, which those of Arabic ligatures do not.
 
 pub use phoenixmldb_status::format::*;
 use ratatui::text::{Line, Span};

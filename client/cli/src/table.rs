@@ -1,6 +1,6 @@
 //! Rows of text as a table.
 
-use unicode_width::UnicodeWidthStr;
+use comfy_table::{Table, presets};
 
 /// The day of a moment in milliseconds since 1970, in UTC. `None`: it is beyond the calendar.
 pub(crate) fn day(ms: u64) -> Option<String> {
@@ -11,17 +11,10 @@ pub(crate) fn day(ms: u64) -> Option<String> {
 /// Columns as wide as their widest cell; the last one is not padded.
 #[must_use]
 pub(crate) fn table(rows: &[Vec<String>]) -> String {
-    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let width = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.width()).max();
-    let widths: Vec<usize> = (0..columns).map(|column| width(column).unwrap_or(0)).collect();
-    let mut text = String::new();
-    for row in rows {
-        let padded = |(cell, width): (&String, &usize)| format!("{cell}{}", " ".repeat(width - cell.width()));
-        let cells: Vec<String> = row.iter().zip(&widths).map(padded).collect();
-        text.push_str(cells.join("  ").trim_end());
-        text.push('\n');
-    }
-    text
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING).add_rows(rows);
+    table.column_iter_mut().for_each(|column| _ = column.set_padding((0, 2)));
+    table.lines().map(|line| format!("{}\n", line.trim_end())).collect()
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Numbers, sizes and durations as short text.
+//! Numbers, sizes and durations as short text. The dashboard needs at most five columns for a size, which `bytesize` exceeds,
+//! and the forms of the manual, such as `2h05m`, which `jiff` does not print.
 
 /// Stands for an unknown figure.
 pub const UNKNOWN: &str = "-";

@@ -1,4 +1,4 @@
-//! `-o table`: aligns the lines of a CSV result in columns.
+//! `-o table`: aligns the lines of a CSV result in columns. `comfy-table` would need all rows before it prints the first.
 
 use super::limits::{COLUMN_WIDTH_MAX, MEASURED_BYTES_MAX};
 use crate::output::one_line;
