@@ -1,5 +1,5 @@
 //! How a process was started, so that the same one can be started again: program, arguments, environment, folder, and where
-//! its output goes.
+//! its output goes. `procfs` is not used, because it drops empty arguments and rejects those that are not UTF-8.
 
 use crate::error::DrillError;
 use fs_err as fs;

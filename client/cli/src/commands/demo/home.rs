@@ -8,9 +8,10 @@ use crate::exit::Exit;
 use phoenixmldb_drills::GUESTS;
 use phoenixmldb_import::make_private;
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, geteuid, kill_process};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -36,24 +37,6 @@ const STOP_LIMIT: Duration = Duration::from_secs(45);
 
 pub(super) struct Home(PathBuf);
 
-/// The user id of this process. `None` on systems without `/proc`.
-fn user() -> Option<u32> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let ids = status.lines().find_map(|line| line.strip_prefix("Uid:"))?;
-    // The numbers are the real, effective, saved and file system ids. New files belong to the effective one.
-    ids.split_whitespace().nth(1)?.parse().ok()
-}
-
-#[cfg(unix)]
-fn owner(metadata: &std::fs::Metadata) -> Option<u32> {
-    Some(std::os::unix::fs::MetadataExt::uid(metadata))
-}
-
-#[cfg(not(unix))]
-fn owner(_: &std::fs::Metadata) -> Option<u32> {
-    None
-}
-
 /// Whether a demo writes a file or folder of this name: its own files, and the folders and logs of its nodes. A drill that was
 /// killed may have left those of another node.
 fn is_of_a_demo(name: &str) -> bool {
@@ -66,10 +49,7 @@ fn is_of_a_demo(name: &str) -> bool {
 impl Home {
     /// The given folder, or this user's folder below the temporary one. It need not exist.
     pub(super) fn new(given: Option<PathBuf>) -> Result<Self, CliError> {
-        let own = || {
-            let user = user().map(|user| format!("-{user}")).unwrap_or_default();
-            std::env::temp_dir().join(format!("phoenixmldb-demo{user}"))
-        };
+        let own = || std::env::temp_dir().join(format!("phoenixmldb-demo-{}", geteuid().as_raw()));
         // An absolute path also finds the processes when a later command runs in another folder.
         let path = std::path::absolute(given.unwrap_or_else(own)).map_err(|error| CliError::io(&error))?;
         Ok(Self(path))
@@ -103,7 +83,7 @@ impl Home {
         if !found[1].is_dir() {
             return Err(self.refused("is not a directory"));
         }
-        if user().is_some_and(|user| found.iter().filter_map(owner).any(|owner| owner != user)) {
+        if found.iter().any(|found| found.uid() != geteuid().as_raw()) {
             return Err(self.refused("belongs to another user"));
         }
         let entries = fs_err::read_dir(&self.0).map_err(io)?;
