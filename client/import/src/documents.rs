@@ -135,6 +135,7 @@ impl Reading {
             Ok((naming.by_content(&content, Some(origin))?, content))
         });
         let what = |name: &str| format!("{}, line {line}, as {name}", found.path);
+        let file = Some(found.path.clone());
         match named {
             Ok((by_content, content)) => {
                 let name = by_content.unwrap_or(name);
@@ -146,11 +147,12 @@ impl Reading {
                     metadata: None,
                     is_numbered_input: found.is_numbered_input() && !has_template,
                     origin: Some(origin),
+                    file,
                 })
             }
             Err(why) => {
                 let what = if has_template { format!("{}, line {line}", found.path) } else { what(&name) };
-                Err(Failure::Rejected(Refusal { what, why, line: Some(line) }))
+                Err(Failure::Rejected(Refusal { what, why, line: Some(line), file }))
             }
         }
     }
@@ -192,6 +194,15 @@ impl Reading {
         let by_content = if media_type.is_some() { None } else { naming.by_content(&content, None)? };
         let name = by_content.unwrap_or_else(|| found.name.clone());
         let what = format!("{} as {name}", found.path);
-        Ok(Source { what, name, content: content.into(), media_type, metadata, is_numbered_input: false, origin: None })
+        Ok(Source {
+            what,
+            name,
+            content: content.into(),
+            media_type,
+            metadata,
+            is_numbered_input: false,
+            origin: None,
+            file: None,
+        })
     }
 }

@@ -34,7 +34,7 @@ fn as_returned(content: &[u8], strip_whitespace: bool) -> Result<String, ParseEr
     Ok(writer.into_text())
 }
 
-/// Succeeds unless the document is malformed, in which case the one with its name is another.
+/// Error: the document is malformed, with the position in its file.
 pub(crate) fn check(source: &Source) -> Result<(), String> {
     let fault = source.media_type.is_none().then(|| as_returned(&source.content, false).err()).flatten();
     fault

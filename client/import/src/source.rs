@@ -26,6 +26,8 @@ pub struct Source {
     pub is_numbered_input: bool,
     /// Present if it is one of several records in its file.
     pub(crate) origin: Option<Origin>,
+    /// The path of that file, if it is such a record.
+    pub(crate) file: Option<String>,
 }
 
 /// A document that was not stored or written, or a file that is none.
@@ -37,6 +39,8 @@ pub struct Refusal {
     pub why: String,
     /// The line on which a record begins.
     pub line: Option<u64>,
+    /// The path of the file of a record.
+    pub(crate) file: Option<String>,
 }
 
 /// A file whose remaining records could not be found.
@@ -66,19 +70,22 @@ pub(crate) type Take<'a> = dyn FnMut(Result<Source, Failure>) -> ControlFlow<()>
 
 impl Refusal {
     pub(crate) fn new(what: impl Into<String>, why: impl Into<String>) -> Self {
-        Self { what: what.into(), why: why.into(), line: None }
+        Self { what: what.into(), why: why.into(), line: None, file: None }
     }
 
     /// Sorts by file, and the records of a file by line.
     pub(crate) fn order(&self) -> (&str, Option<u64>, &str) {
-        let file = self.what.split_once(", line ").map_or(self.what.as_str(), |(file, _)| file);
-        (file, self.line, &self.what)
+        (self.file.as_ref().unwrap_or(&self.what), self.line, &self.what)
     }
 }
 
 impl Source {
     pub(crate) fn refusal(&self, why: impl Into<String>) -> Refusal {
-        Refusal { line: self.origin.map(|origin| origin.start.line), ..Refusal::new(&self.what, why) }
+        Refusal {
+            line: self.origin.map(|origin| origin.start.line),
+            file: self.file.clone(),
+            ..Refusal::new(&self.what, why)
+        }
     }
 }
 
@@ -88,4 +95,20 @@ pub(crate) fn malformed(text: &[u8], origin: Option<Origin>, error: &ParseError)
     let fault = origin.map_or_else(|| error.to_string(), |origin| origin.describe(text, error));
     let next = if error.needs_other_files { "; put the DTD beside the file, or locate it with --catalog" } else { "" };
     format!("it is not well-formed {format}: {fault}{next}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_are_sorted_by_file_and_line_whatever_the_file_is_called() {
+        let record = |file: &str, line| Refusal {
+            line: Some(line),
+            file: Some(file.into()),
+            ..Refusal::new(format!("{file}, line {line}"), "")
+        };
+        let sorted = [record("a, line 1", 9), record("a, line 1", 10), record("a, line 2", 3)];
+        assert!(sorted.is_sorted_by_key(Refusal::order));
+    }
 }

@@ -7,7 +7,7 @@ use crate::found::Found;
 use crate::limits::CALLS_MAX;
 use crate::naming::Naming;
 use crate::numbering::Numbering;
-use crate::source::{Failure, Refusal, Source, Stop, Take, malformed};
+use crate::source::{Failure, Refusal, Source, Stop, Take};
 use futures::{Stream, StreamExt};
 use phoenixmldb_backup::job::{JobError, ShardBatches, further_places};
 use phoenixmldb_client::documents::{NewDocument, PutOptions, ReadOptions};
@@ -15,8 +15,6 @@ use phoenixmldb_client::retry::batch_overload_delay;
 use phoenixmldb_client::v1::{Consistency, DocumentInfo, GetDocumentResponse, SchemaViolation};
 use phoenixmldb_client::{Client, ClientError, Code, PublicError};
 use phoenixmldb_types::limits::WARNINGS_MAX;
-use phoenixmldb_xdm::ParseOptions;
-use phoenixmldb_xdm::json::parse_document;
 use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -150,9 +148,9 @@ fn refusal(source: &Source, error: &PublicError) -> Refusal {
     // The cluster knows only the position in the record, and not the one in its file.
     if error.code == Code::MalformedDocument
         && source.origin.is_some()
-        && let Err(fault) = parse_document(&source.content, &ParseOptions::default())
+        && let Err(why) = check(source)
     {
-        return source.refusal(malformed(&source.content, source.origin, &fault));
+        return source.refusal(why);
     }
     let help = if error.help.is_empty() { String::new() } else { format!("; {}", error.help) };
     source.refusal(format!("{}{}{help}", error.message, further_places(error, "; ")))
@@ -287,6 +285,7 @@ impl<'a> Store<'a> {
         let unread = "a document of this name exists, and could not be read to compare it, which needs the get permission; \
                       add --overwrite or --resume";
         let compared = match (self.existing, other) {
+            // A malformed document cannot be the one that has its name.
             (Existing::Skip, _) => check(source),
             (Existing::Compare | Existing::Overwrite, None) => Err(unread.to_owned()),
             (Existing::Compare | Existing::Overwrite, Some(other)) => compare(source, other, *strips.await),

@@ -27,7 +27,7 @@ fn by_reason(passed_over: &[Refusal]) -> BTreeMap<&str, Vec<String>> {
     reasons
 }
 
-fn refusal_value(Refusal { what, why, line }: &Refusal) -> Value {
+fn refusal_value(Refusal { what, why, line, .. }: &Refusal) -> Value {
     match line {
         Some(line) => json!({ "what": what, "why": why, "line": line }),
         None => json!({ "what": what, "why": why }),
