@@ -15,9 +15,11 @@ async fn shards_without_any_replica_are_refilled_or_begin_again() {
     let mut cluster = LocalCluster::split(folder.path(), 1, 2, &args).unwrap();
     let client = formed(&mut cluster).await;
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
-    lost_shards_are_refilled_from_a_backup(folder.path(), &mut cluster, &client).await;
+    let refilled = lost_shards_are_refilled_from_a_backup(folder.path(), &mut cluster, &client).await;
     healthy(&client).await;
-    lost_shards_begin_again_without_documents(&mut cluster, &client).await;
+    // Naming a shard that was restarted repeats the earlier acceptance, which is not an error.
+    let intact = (0..4).find(|shard| !refilled.contains(shard)).unwrap();
+    lost_shards_begin_again_without_documents(&mut cluster, &client, intact).await;
 }
 
 /// The data node that gives out no timestamps, and the shards whose only replica it has.
@@ -28,7 +30,12 @@ async fn victim(client: &Client) -> (String, Vec<u32>) {
     (name, shards)
 }
 
-async fn lost_shards_are_refilled_from_a_backup(folder: &Path, cluster: &mut LocalCluster, client: &Client) {
+/// Returns the shards that were lost.
+async fn lost_shards_are_refilled_from_a_backup(
+    folder: &Path,
+    cluster: &mut LocalCluster,
+    client: &Client,
+) -> Vec<u32> {
     let keyed = ContainerOptions { shard_key_path: "/k/@key".to_owned(), ..ContainerOptions::default() };
     client.create_container("keyed", keyed, false).await.unwrap();
     let put_keyed = async |round: u32| {
@@ -76,15 +83,16 @@ async fn lost_shards_are_refilled_from_a_backup(folder: &Path, cluster: &mut Loc
     let skipped = cli(&at, &["restore-node", &dead, "--from", &file, "--refill", &typed]);
     let said = String::from_utf8_lossy(&skipped.stderr);
     assert!(skipped.status.code() == Some(9) && said.contains("container keyed: it was restored"), "{said}");
+    lost
 }
 
-async fn lost_shards_begin_again_without_documents(cluster: &mut LocalCluster, client: &Client) {
+async fn lost_shards_begin_again_without_documents(cluster: &mut LocalCluster, client: &Client, intact: u32) {
     let (dead, missing) = victim(client).await;
     let lost = missing.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
     let accept =
         |shards: &str| refused(&cli(&cluster.endpoints(), &["remove-node", &dead, "--accept-data-loss", shards]));
-    let (code, error) = accept("shard=0");
-    assert!(code == 8 && error.contains("shard 0 still has a quorum"), "{code} {error}");
+    let (code, error) = accept(&format!("shard={intact}"));
+    assert!(code == 8 && error.contains(&format!("shard {intact} still has a quorum")), "{code} {error}");
     let (code, error) = accept("shard=99");
     assert!(code == 2 && error.contains("shard 99 does not exist; the shard count is 4"), "{code} {error}");
     cluster.node(&dead).unwrap().kill().unwrap();
