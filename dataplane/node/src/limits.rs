@@ -60,8 +60,8 @@ pub const KEEP_ALIVE_TIMEOUT_MS: u64 = phoenixmldb_raft::limits::KEEP_ALIVE_TIME
 /// milliseconds: far longer than a loaded node needs, and short enough to retry the transaction within a client's deadline.
 pub const FORWARD_PING_MS: u64 = 1_000;
 
-/// Connections to another node for scans and other long calls of their own, in connections. Older releases accept 200 calls on
-/// each connection, and some hundred may be open there.
+/// Connections to another node for scans and other long calls of their own, in connections. Some hundred may be open, and
+/// a connection that breaks ends all of its calls.
 pub const BULK_CONNECTIONS_MAX: usize = 3;
 
 /// Largest request or piece of a reply on a lasting stream, in bytes: half a millisecond at a gigabit, for which it delays others.

@@ -114,7 +114,7 @@ pub struct Style {
     /// Whether the nodes of JSON documents are written as JSON.
     pub json_nodes: bool,
     /// With the method `auto`: whether the kind of a map or array is followed by a space and the types of its values.
-    /// Shards of release 0.6.0 ignore it.
+    /// Shards of the previous release ignore it.
     pub value_types: bool,
     /// The delimiter of CSV, or empty. Only the coordinator applies it, so it is not sent to shards.
     pub field_delimiter: String,

@@ -97,7 +97,7 @@ pub type BatchRead = Vec<(Stored, Option<EncodedDocument>)>;
 pub enum ContentWanted {
     /// Only the facts about it, such as its version.
     Nothing,
-    /// A small document whole. Of a larger one the first block, and references to the others. Older releases answer as for `Whole`.
+    /// A small document whole. Of a larger one the first block, and references to the others.
     Beginning,
     /// All that fits into one message.
     Whole,
@@ -130,7 +130,7 @@ pub struct BlocksRequest {
     pub places: Vec<u32>,
     /// The caller's own block is damaged. A replica does not ask others for it in turn.
     pub is_repair: bool,
-    /// The places follow each other, and a block that has nothing of this may be replaced by its stand-in. Older releases replace none.
+    /// The places follow each other, and a block that has nothing of this may be replaced by its stand-in.
     pub wanted: Option<WantedNames>,
 }
 
@@ -168,7 +168,7 @@ pub enum Output {
     /// Only a summary with the access path and the expected number of documents. Nothing is evaluated or cached.
     Estimate,
     /// The encoded summary of the paths of all documents, in pieces that are binary values. The fragment is not evaluated.
-    /// Requires `Feature::Structures`. The only variable, if any, is a `SubtreePath`, which requires `Feature::Subtrees`.
+    /// The only variable, if any, is a `SubtreePath`, which requires `Feature::Subtrees`.
     Structure,
 }
 
@@ -180,7 +180,7 @@ pub struct FragmentRequest {
     pub container_name: String,
     /// If not empty, the fragment sees only the names with this prefix.
     pub folder: String,
-    /// Sorted names that it does not see, because its transaction has changed the documents. Requires `Feature::HiddenDocuments`.
+    /// Sorted names that it does not see, because its transaction has changed the documents.
     pub hidden: Arc<[DocumentName]>,
     pub read: Read,
     /// The text of the fragment.
@@ -198,7 +198,7 @@ pub struct FragmentRequest {
     pub output: Output,
     /// The containers whose documents it gets in the variables `joined1`, `joined2` and so on.
     pub joined: Vec<String>,
-    /// Each shard joins only with its own documents of those containers. Requires `Feature::Placement`.
+    /// Each shard joins only with its own documents of those containers.
     pub is_join_local: bool,
     pub variables: Vec<(QName, Vec<Atomic>)>,
     pub style: Style,

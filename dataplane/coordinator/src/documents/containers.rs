@@ -59,9 +59,7 @@ impl Coordinator {
             if options.shard_key_path.as_ref().is_some_and(|path| path.has_wildcards()) {
                 self.require(Feature::WildcardSteps)?;
             }
-            if !options.placement.is_default() {
-                self.require(Feature::Placement)?;
-            } else if is_system_container(name.as_str()) && self.require(Feature::Placement).is_ok() {
+            if options.placement.is_default() && is_system_container(name.as_str()) {
                 // Every node that serves endpoints lists both containers, and verifies the code of each call.
                 options.placement =
                     ContainerPlacement { name: ContainerName::parse(MODULES_CONTAINER).ok(), is_compact: true };
@@ -155,9 +153,6 @@ impl Coordinator {
         let name = ContainerName::parse(name)?;
         self.check_container(&name)?;
         self.check_majority_side().await?;
-        if matches!(change, IndexChange::Create { definition, .. } if definition.is_compound()) {
-            self.require(Feature::CompoundIndexes)?;
-        }
         if matches!(change, IndexChange::Create { definition, .. } if definition.has_comparison_options()) {
             self.require(Feature::ExactConstraints)?;
         }
@@ -166,9 +161,6 @@ impl Coordinator {
         }
         let is_global =
             matches!(change, IndexChange::Create { definition, .. } if definition.scope() != IndexScope::Local);
-        if is_global {
-            self.require(Feature::ValueDirectories)?;
-        }
         let change = async {
             let change = ContainerChange::Indexes(change.clone());
             let (container, is_changed) = self.control().change_container(&name, change, call_id).await?;
@@ -266,7 +258,6 @@ impl Coordinator {
     /// Containers that the map of this node lacks are left out.
     #[boxed]
     pub async fn revision(&self, names: &[&str], limit: Duration) -> Result<u64, CoordinatorError> {
-        self.require(Feature::Placement)?;
         let deadline = Instant::now() + limit;
         let map = self.router().map()?;
         let named = map.containers.iter().filter(|container| names.contains(&container.name.as_str()));

@@ -12,7 +12,7 @@ use phoenixmldb_shard::erasure::{DROPPED_CONTAINERS, ErasureCommand};
 use phoenixmldb_shard::purge::Purge;
 use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
 use phoenixmldb_types::{
-    Code, ContainerId, ContainerName, ControlRequest, DeletedContainer, DocumentName, Feature, MapContainer, boxed,
+    Code, ContainerId, ContainerName, ControlRequest, DeletedContainer, DocumentName, MapContainer, boxed,
 };
 use std::time::Duration;
 use tokio::time::Instant;
@@ -100,9 +100,6 @@ impl Coordinator {
 
     /// Has all replicas remove what was purged from a container from their files, in the background.
     async fn request_erasure(&self, container: ContainerId, deadline: Instant) -> Result<(), CoordinatorError> {
-        if self.require(Feature::Erasure).is_err() {
-            return Ok(());
-        }
         let at = self.now(deadline.saturating_duration_since(Instant::now())).await?;
         let command = &ShardCommand::Erasure(ErasureCommand::Request { container, at });
         self.ask_every_shard(FAN_OUT_MAX, |shard| self.send_idempotent(shard, command, deadline)).await.map(drop)

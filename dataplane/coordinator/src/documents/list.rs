@@ -52,8 +52,7 @@ pub struct Listed {
 
 impl Listed {
     /// Adds up to `count` entries for documents in name order, and returns how many documents they cover. Several shards
-    /// report the same folder, and those of earlier releases report all of its documents. `previous` is the folder with
-    /// which the preceding page ended.
+    /// report the same folder. `previous` is the folder with which the preceding page ended.
     fn fill(&mut self, merged: &[DocumentInfo], folders: Folders<'_>, previous: Option<&str>, count: usize) -> usize {
         for (taken, document) in merged.iter().enumerate() {
             let folder = folders.of(document.stored.name.as_str());

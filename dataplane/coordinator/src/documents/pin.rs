@@ -5,7 +5,7 @@ use crate::limits::{FAN_OUT_MAX, PIN_ANSWER_MS_MAX};
 use futures::StreamExt;
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_types::{Feature, MapContainer, MapNode, Timestamp, boxed};
+use phoenixmldb_types::{MapContainer, MapNode, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -22,7 +22,6 @@ impl Coordinator {
     /// Pins a snapshot on all data nodes that respond, or renews its pin.
     #[boxed]
     pub async fn pin_snapshot(&self, at: Timestamp, limit: Duration) -> Result<(), CoordinatorError> {
-        self.require(Feature::SnapshotPins)?;
         if at == Timestamp::ZERO {
             return Err(CoordinatorError::Field {
                 field: "timestamp",

@@ -118,7 +118,6 @@ impl Coordinator {
             return Err(CoordinatorError::Field { field: "prefix", rule });
         }
         let container = self.find_container(&ContainerName::parse(container)?).await?;
-        self.require(Feature::Structures)?;
         let path = SubtreePath::parse(path, &container.rules.namespaces).map_err(|rule| CoordinatorError::Field {
             field: "path",
             rule: format!("{rule}; give child steps from the root, as in /article/front"),

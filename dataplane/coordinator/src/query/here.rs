@@ -333,7 +333,6 @@ impl QueryRun<'_> {
         output: &mut ResultSender,
     ) -> Result<(), CoordinatorError> {
         let begun = Instant::now();
-        // Shards of the first releases look only at the style, and not at what the query declares.
         let method = if parameters.is_auto { "auto" } else { parameters.method.name() };
         let style = Style {
             method: method.to_owned(),

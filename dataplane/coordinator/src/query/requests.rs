@@ -12,7 +12,7 @@ use phoenixmldb_protocol::items::Style;
 use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStream, Output, TransportError};
 use phoenixmldb_types::HashRange;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ContainerName, DocumentName, Feature, MapContainer, ShardId};
+use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId};
 use phoenixmldb_xquery::distribute::documents_variable;
 use phoenixmldb_xquery::distribute::{FragmentPlan, Needs};
 use phoenixmldb_xquery::shards::ShardRequest;
@@ -39,7 +39,7 @@ pub(crate) struct Target {
     pub(crate) hidden: Arc<[DocumentName]>,
 }
 
-/// Whether a shard could not compile a fragment, as one of an earlier release may not. The query has compiled.
+/// Whether a shard could not compile a fragment, as one of the previous release may not. The query has compiled.
 pub(crate) fn is_static_error(error: &CoordinatorError) -> bool {
     matches!(error, CoordinatorError::Query { code, .. } if code.starts_with("XPST") || code.starts_with("XQST"))
 }
@@ -152,7 +152,6 @@ impl ClusterReader {
         if is_search
             || hidden.len() > HIDDEN_DOCUMENTS_MAX
             || target.shards.is_empty()
-            || !self.coordinator.router().map()?.supports(Feature::HiddenDocuments)
         {
             return Ok(None);
         }
@@ -189,7 +188,7 @@ impl ClusterReader {
             joined: fragment.map(|fragment| fragment.joined().to_vec()).unwrap_or_default(),
             is_join_local: target.is_join_local,
             variables: target.request.variables.clone(),
-            // Only a shard of an earlier release writes items that nobody reads, and this method can write any.
+            // The one method that can write any item.
             style: Style { method: "adaptive".to_owned(), ..Style::default() },
             current: self.scope.current,
             output,

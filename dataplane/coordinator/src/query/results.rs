@@ -402,7 +402,7 @@ impl PendingRows {
                 self.begin_row(keys);
             }
             let Some(row) = self.rows.last_mut() else {
-                let reason = "a shard gave results without keys: its node may run an older release".to_owned();
+                let reason = "a shard returned results without sort keys".to_owned();
                 return Err(CoordinatorError::Internal { what: "sorting results", reason });
             };
             self.bytes += (size_of::<ResultItem>() + item.text.len() + item.kind.len() + item.document.len()) as u64;

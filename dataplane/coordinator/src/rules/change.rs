@@ -18,7 +18,7 @@ use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_types::rules::changed_namespaces;
 use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
 use phoenixmldb_types::{
-    CallId, Code, ContainerChange, ContainerName, ContainerRules, Feature, MapContainer, Namespaces, RulesUpdate,
+    CallId, Code, ContainerChange, ContainerName, ContainerRules, MapContainer, Namespaces, RulesUpdate,
     Schemas, Timestamp, ValidationMode, boxed,
 };
 use std::collections::BTreeMap;
@@ -260,14 +260,12 @@ impl Coordinator {
     ) -> Result<Option<Bundle>, CoordinatorError> {
         let slot = self.admit("container set", sources.time_left()).await?;
         let this = self.clone();
-        let additions = self.require(Feature::PublishingSchemas);
         run_engine(move || {
             let _slot = slot;
             let gathered = change.gather(frozen.as_ref(), &mut sources);
             let bundle = sources.failure.map_or(gathered, Err)?;
             if let Some(bundle) = &bundle {
                 this.validators().compile(bundle).map_err(invalid_schema)?;
-                additions.or_else(|error| if bundle.has_additions() { Err(error) } else { Ok(()) })?;
             }
             Ok(bundle)
         })

@@ -115,8 +115,7 @@ impl Coordinator {
         Ok(fingerprint.field(hmac::sign(&user, digest)).finish())
     }
 
-    /// `None` if a shard key decides where the document is. It does not depend on the generation, because another node may have
-    /// learned of a newer one, and have committed there.
+    /// `None` if a shard key decides where the document is.
     fn delegation_to(&self, document: &OnlyDocument) -> Option<Delegation> {
         let container = self.router().container(&ContainerName::parse(&document.container).ok()?).ok()?;
         let hash = container.partitioner().hash(DocumentName::parse(&document.name).ok()?.as_str());
@@ -126,10 +125,7 @@ impl Coordinator {
     /// Makes the commit of a transaction with a write id store `result`.
     pub fn store_with_commit(&self, handle: TxnHandle, result: Vec<u8>) {
         if let Ok(transaction) = self.active_transaction(handle) {
-            *transaction.result.lock() = match self.require(Feature::Erasure) {
-                Ok(()) => phoenixmldb_shard::stored_result::labeled(&transaction.containers.used(), result),
-                Err(_) => result,
-            };
+            *transaction.result.lock() = phoenixmldb_shard::stored_result::labeled(&transaction.containers.used(), result);
         }
     }
 
@@ -178,15 +174,7 @@ impl Coordinator {
     ) -> Result<u64, CoordinatorError> {
         let home = session_hash(stamp.session, stamp.sequence);
         let map = self.router().map()?;
-        let mut known = *transaction.delegation.lock();
-        // Nodes of an earlier release look for the outcome only on the home shard.
-        if let Some(implicit) =
-            known.take_if(|known| known.at == UNRECORDED && !map.supports(Feature::ImplicitDelegations))
-            && let Outcome::Committed(_) = self.stored_answer(implicit.hash, stamp, deadline).await?
-        {
-            let reason = "another attempt with its write id has committed".to_owned();
-            return Err(CoordinatorError::TransactionAborted { txn: transaction.handle, reason });
-        }
+        let known = *transaction.delegation.lock();
         let range = wanted.and_then(|shard| map.shards.shard(shard)).map(|shard| shard.range);
         let hash = match (known, range) {
             (Some(known), _) if now.ms_since(known.at) < DELEGATION_AGE_MS_MAX => return Ok(known.hash),

@@ -1,8 +1,7 @@
 //! Requests for timestamps as Raft frames, which are cheaper than calls of their own.
 //!
 //! A request is the count, and its answer the first timestamp, both big-endian. If [`RELAY`] follows the count, a member
-//! that does not lead passes the request on to its leader. Earlier releases reject that as malformed. An empty request is
-//! one for `distortion.rs`.
+//! that does not lead passes the request on to its leader. An empty request is one for `distortion.rs`.
 
 use super::Replicas;
 use crate::limits::CLOCK_WAIT_MS;

@@ -17,7 +17,7 @@ use phoenixmldb_protocol::error::{CoordinatorError, byte_offset, line_and_column
 use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_protocol::uris::without_scheme;
 use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
-use phoenixmldb_types::{ContainerName, Feature, MapContainer, SubtreePath};
+use phoenixmldb_types::{ContainerName, MapContainer, SubtreePath};
 use phoenixmldb_xdm::Atomic;
 use phoenixmldb_xdm::error::Cause;
 use phoenixmldb_xquery::syntax::ast::Span;
@@ -211,7 +211,6 @@ impl Analysis {
 
     async fn container(&self, source: &Source) -> Option<MapContainer> {
         let name = ContainerName::parse(&source.container).ok()?;
-        self.coordinator.require(Feature::Structures).ok()?;
         // Looking up a container that is missing would ask the control plane.
         self.coordinator.visible_map().ok()?.container(&name)?;
         self.coordinator.find_container(&name).await.ok()
