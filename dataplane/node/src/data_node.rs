@@ -155,7 +155,7 @@ impl DataNode {
         let mut supervise = |task: &'static str, start: TaskStart| {
             background_tasks.push(tokio::spawn(groups.incidents().supervise(task, replicas.clone(), start)));
         };
-        let peers = Arc::new(environment.peers.following(map.clone()));
+        let peers = Arc::new(environment.peers);
         let comparer = {
             let peers = peers.clone();
             let log = config.comparisons.clone();

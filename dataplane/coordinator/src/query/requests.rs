@@ -149,10 +149,7 @@ impl ClusterReader {
             target.request.fragment.as_ref().map(|fragment| self.coordinator.fragment_plan(&fragment.text(Some(1))));
         // A text index counts the words of all stored documents.
         let is_search = plan.is_some_and(|plan| !plan.is_ok_and(|plan| plan.text_search.is_none()));
-        if is_search
-            || hidden.len() > HIDDEN_DOCUMENTS_MAX
-            || target.shards.is_empty()
-        {
+        if is_search || hidden.len() > HIDDEN_DOCUMENTS_MAX || target.shards.is_empty() {
             return Ok(None);
         }
         // They are decoded now, on the thread of the engine.

@@ -18,8 +18,8 @@ use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_types::rules::changed_namespaces;
 use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
 use phoenixmldb_types::{
-    CallId, Code, ContainerChange, ContainerName, ContainerRules, MapContainer, Namespaces, RulesUpdate,
-    Schemas, Timestamp, ValidationMode, boxed,
+    CallId, Code, ContainerChange, ContainerName, ContainerRules, MapContainer, Namespaces, RulesUpdate, Schemas,
+    Timestamp, ValidationMode, boxed,
 };
 use std::collections::BTreeMap;
 use std::time::Duration;

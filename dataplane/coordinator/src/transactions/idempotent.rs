@@ -125,7 +125,8 @@ impl Coordinator {
     /// Makes the commit of a transaction with a write id store `result`.
     pub fn store_with_commit(&self, handle: TxnHandle, result: Vec<u8>) {
         if let Ok(transaction) = self.active_transaction(handle) {
-            *transaction.result.lock() = phoenixmldb_shard::stored_result::labeled(&transaction.containers.used(), result);
+            *transaction.result.lock() =
+                phoenixmldb_shard::stored_result::labeled(&transaction.containers.used(), result);
         }
     }
 

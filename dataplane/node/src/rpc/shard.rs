@@ -20,8 +20,8 @@ use phoenixmldb_proto::internal::shard_request::Call;
 use phoenixmldb_proto::internal::shard_response::Answer;
 use phoenixmldb_proto::internal::shard_service_server::{ShardService, ShardServiceServer};
 use phoenixmldb_proto::internal::{
-    self, CallFrame, ChangeMembersRequest, ChangeMembersResponse, FragmentRequest, FragmentResponse, FragmentsRequest,
-    FragmentsResponse, FragmentsStart, InventoryRequest, InventoryResponse, ReplyFrame, RequestContext, ScanRequest,
+    CallFrame, ChangeMembersRequest, ChangeMembersResponse, FragmentsRequest, FragmentsResponse, FragmentsStart,
+    GrantRequest, GrantResponse, InventoryRequest, InventoryResponse, ReplyFrame, RequestContext, ScanRequest,
     ScanResponse, ShardHashRequest, ShardHashResponse, ShardRequest, ShardResponse, Voter,
 };
 use phoenixmldb_protocol::transport::FragmentStart;
@@ -92,7 +92,7 @@ impl Server {
 }
 
 /// Why a request is not for this cluster, or `None` if it is. Two clusters may have the same id, and a node may have an
-/// address that belonged to the other cluster. Older releases do not send the incarnation.
+/// address that belonged to the other cluster. A node that is joining has no incarnation yet.
 pub(super) fn wrong_cluster(context: &RequestContext, cluster_id: &str, incarnation: &str) -> Option<String> {
     let (id, life) = (&context.cluster_id, &context.incarnation);
     if id != cluster_id {
@@ -150,33 +150,11 @@ impl CallServer for Server {
     }
 }
 
-/// The RPCs with the names of the calls, in the form that `#[async_trait]` gives them.
-macro_rules! named_rpcs {
-    ($($method:ident $variant:ident $lane:ident $request:ident $response:ident;)*) => {$(
-        fn $method<'a, 'future>(
-            &'a self,
-            request: Request<internal::$request>,
-        ) -> BoxFuture<'future, Result<Response<internal::$response>, Status>>
-        where
-            'a: 'future,
-        {
-            let call = self.0.call(ShardRequest { call: Some(Call::$variant(request.into_inner())) });
-            Box::pin(call.map(|response| match response?.answer {
-                Some(Answer::$variant(answer)) => Ok(Response::new(answer)),
-                _ => Err(Status::internal("the response belongs to another kind of request")),
-            }))
-        }
-    )*};
-}
-
 #[phoenixmldb_types::boxed]
 impl ShardService for ShardRpc {
-    type FragmentStream = Answers<FragmentResponse>;
     type FragmentsStream = Answers<FragmentsResponse>;
     type MultiplexStream = Answers<ReplyFrame>;
     type ScanStream = Answers<ScanResponse>;
-
-    with_calls!(named_rpcs);
 
     async fn call(&self, request: Request<ShardRequest>) -> Result<Response<ShardResponse>, Status> {
         self.0.call(request.into_inner()).await.map(Response::new)
@@ -210,24 +188,9 @@ impl ShardService for ShardRpc {
         Ok(Response::new(responses.chain(stream::pending()).take_until(reading).map(Ok).boxed()))
     }
 
-    async fn fragment(&self, request: Request<FragmentRequest>) -> Result<Response<Self::FragmentStream>, Status> {
+    async fn grant(&self, request: Request<GrantRequest>) -> Result<Response<GrantResponse>, Status> {
         let request = request.into_inner();
-        let limit = Duration::from_millis(request.context.as_ref().map_or(0, |context| context.remaining_ms));
-        self.0
-            .respond(request.context.clone(), async {
-                let asked = Arc::new(fragment_wire::request_from_wire(&request)?);
-                let parts = self
-                    .0
-                    .calls
-                    .replicas
-                    .fragments(&[ShardId(request.shard)], asked, limit, Reader::Remote)
-                    .remove(0)
-                    .await?;
-                let parts = parts
-                    .map(|part| part.map(fragment_wire::part_to_wire).map_err(|error| error_to_wire(error).into()));
-                Ok(Box::pin(parts) as Answers<FragmentResponse>)
-            })
-            .await
+        self.0.respond(request.context.clone(), self.0.calls.grant(request)).await
     }
 
     async fn scan(&self, request: Request<ScanRequest>) -> Result<Response<Self::ScanStream>, Status> {
@@ -308,7 +271,7 @@ mod tests {
             let context = RequestContext { cluster_id, incarnation, ..RequestContext::default() };
             wrong_cluster(&context, "c", "life")
         };
-        assert_eq!((from("c", "life"), from("c", "")), (None, None), "older releases say less");
+        assert_eq!((from("c", "life"), from("c", "")), (None, None), "a joining node has no incarnation");
         assert!(from("other", "life").unwrap().starts_with("cluster id mismatch"));
         assert!(from("c", "other").unwrap().starts_with("incarnation mismatch"));
     }

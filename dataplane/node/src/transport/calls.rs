@@ -1,7 +1,7 @@
 //! The calls between data nodes that have one request and one response: one row for each.
 //!
 //! A new call needs a row, a member in `ShardRequest` and `ShardResponse`, a method in `rpc/shard_calls.rs`, and a
-//! [`Feature`](phoenixmldb_types::Feature). For as long as release 0.5.0 can be a peer, each row also has an RPC of its own.
+//! [`Feature`](phoenixmldb_types::Feature).
 
 /// Passes the rows to a macro: the name of the method and of the variant, the lane, the request and the response.
 macro_rules! with_calls {

@@ -26,14 +26,12 @@ use phoenixmldb_protocol::transport::{FragmentStart, TransportError};
 use phoenixmldb_raft::dialer::{Security, Stamp};
 use phoenixmldb_raft::peer_channel::PeerChannel;
 use phoenixmldb_raft::peer_connection::{REQUESTS_AGENT, connect_lazily, dialer};
-use phoenixmldb_types::{ClusterMap, Feature};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::sync::watch;
 use tonic::transport::Endpoint;
 use tonic::{Response, Status};
 
@@ -56,8 +54,6 @@ const LANES: usize = Lane::Queries as usize + 1;
 #[derive(Default)]
 pub struct Peers {
     by_address: Mutex<BTreeMap<String, Arc<Peer>>>,
-    /// Tells whether all nodes know lasting streams.
-    map: Option<watch::Receiver<Option<Arc<ClusterMap>>>>,
     /// Takes the place of TCP.
     dial: Option<Dial>,
 }
@@ -66,7 +62,6 @@ pub struct Peers {
 pub(super) struct Peer {
     /// `None` on a network other than TCP.
     stamp: Option<Stamp>,
-    knows_streams: bool,
     address: String,
     endpoint: Endpoint,
     dial: Option<Dial>,
@@ -85,18 +80,10 @@ impl Peers {
         Self { dial: Some(Arc::new(dial)), ..Self::default() }
     }
 
-    pub(crate) fn following(self, map: watch::Receiver<Option<Arc<ClusterMap>>>) -> Self {
-        Self { map: Some(map), ..self }
-    }
-
     pub(super) fn at(&self, address: &str) -> Result<Arc<Peer>, TransportError> {
-        let has_streams = |map: &Arc<ClusterMap>| map.supports(Feature::PeerStreams);
-        let knows_streams = self.map.as_ref().is_some_and(|map| map.borrow().as_ref().is_some_and(has_streams));
         let mut peers = self.by_address.lock();
         // Older connections end with the calls that are under way on them.
-        let is_current = |peer: &&Arc<Peer>| {
-            peer.knows_streams == knows_streams && peer.stamp.as_ref().is_none_or(|stamp| dialer().is_current(stamp))
-        };
+        let is_current = |peer: &&Arc<Peer>| peer.stamp.as_ref().is_none_or(|stamp| dialer().is_current(stamp));
         if let Some(peer) = peers.get(address).filter(is_current) {
             return Ok(peer.clone());
         }
@@ -105,7 +92,6 @@ impl Peers {
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
         let peer = Arc::new(Peer {
             stamp: self.dial.is_none().then(|| dialer().stamp(address)),
-            knows_streams,
             address: address.to_owned(),
             endpoint,
             dial: self.dial.clone(),
@@ -130,11 +116,6 @@ macro_rules! methods {
     ($($method:ident $variant:ident $lane:ident $request:ident $response:ident;)*) => {
         impl Peer {$(
             pub(super) async fn $method(&self, request: internal::$request) -> Result<internal::$response, TransportError> {
-                if !self.knows_streams {
-                    let mut client = client(self.channel_for(Lane::$lane));
-                    let answer = Box::pin(client.$method(request)).await;
-                    return answer.map(Response::into_inner).map_err(|status| error_from_wire(&status));
-                }
                 match self.call(Lane::$lane, Call::$variant(request)).await {
                     Ok(Some(Answer::$variant(response))) => Ok(response),
                     Ok(_) => Err(failed(&"the response belongs to another kind of request")),
@@ -187,14 +168,12 @@ impl Peer {
 
     /// Call it when the node has answered. Connecting to a silent node would delay the calls behind it.
     fn open_stream_of(&self, lane: Lane) {
-        if self.knows_streams {
-            self.streams[lane as usize].open(self.stamp.as_ref(), |frames| {
-                // The connection ends with the stream.
-                let mut client =
-                    client(&self.connect(lane, self.endpoint.clone().initial_stream_window_size(LANE_WINDOW_BYTES)));
-                async move { client.multiplex(frames).await.map(Response::into_inner) }
-            });
-        }
+        self.streams[lane as usize].open(self.stamp.as_ref(), |frames| {
+            // The connection ends with the stream.
+            let mut client =
+                client(&self.connect(lane, self.endpoint.clone().initial_stream_window_size(LANE_WINDOW_BYTES)));
+            async move { client.multiplex(frames).await.map(Response::into_inner) }
+        });
     }
 
     async fn call(&self, lane: Lane, call: Call) -> Result<Option<Answer>, Status> {
