@@ -27,9 +27,11 @@ use crate::transactions::attempt::RecentConflicts;
 use crate::transactions::table::TransactionTable;
 use crate::value_directories::budget::EntryAdmission;
 use phoenixmldb_access::{Call, Permission, Permissions};
+use phoenixmldb_protocol::calls;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::kept_trees::KeptTrees;
-use phoenixmldb_protocol::transport::{Read, ShardTransport, TransportError};
+use phoenixmldb_protocol::shard_transport::ShardTransport;
+use phoenixmldb_protocol::transport::{Read, TransportError};
 use phoenixmldb_runtime::admission::{QueryAdmission, Slot};
 use phoenixmldb_schema::ValidatorCache;
 use phoenixmldb_shard::{Change, Dates, Outcome, ShardCommand};
@@ -543,7 +545,21 @@ impl Coordinator {
     {
         let quorum_wait =
             Duration::from_millis(if kind == RequestKind::Read { READ_QUORUM_WAIT_MS } else { LEADER_WAIT_MS });
-        ask_leader(&self.shared.router, shard, deadline, kind, quorum_wait, &self.shared.transport, ask).await
+        ask_leader(&self.shared.router, shard, deadline, kind, quorum_wait, &*self.shared.transport, ask).await
+    }
+
+    /// Makes a call that changes nothing on the leader of a shard.
+    pub(crate) async fn call_leader<R: Clone>(
+        &self,
+        shard: ShardId,
+        request: &R,
+        deadline: Instant,
+    ) -> Result<<(ShardId, R) as calls::Call>::Response, CoordinatorError>
+    where
+        (ShardId, R): calls::Call,
+    {
+        let ask = |node, left| async move { self.transport().ask(&node, (shard, request.clone()), left).await };
+        self.ask_leader(shard, deadline, RequestKind::Read, ask).await
     }
 
     /// Asks a replica that may serve this kind of read: the leader, or any replica.

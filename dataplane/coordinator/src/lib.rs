@@ -76,9 +76,8 @@ pub use documents::versions::{HistoryRequest, VersionsPage, VersionsRequest};
 pub use documents::{DeleteRequest, DocumentInfo, GetRequest, NewDocument, PutRequest, PutResult, ReadAnswer};
 pub use feed::{FeedEvent, FeedPage, FeedRequest, FeedStart};
 pub use phoenixmldb_protocol::error::CoordinatorError;
-pub use phoenixmldb_protocol::transport::{
-    Isolation, OpenTransaction, Read, ReadConsistency, ShardTransport, TransportError,
-};
+pub use phoenixmldb_protocol::shard_transport::ShardTransport;
+pub use phoenixmldb_protocol::transport::{Isolation, OpenTransaction, Read, ReadConsistency, TransportError};
 pub use phoenixmldb_shard::Committed;
 pub use query::batch::{ItemBatch, ItemRun};
 pub use query::bulk::job::BulkRequest;

@@ -10,8 +10,8 @@
 
 use crate::limits::{KILLED_QUERIES_MAX, QUERY_TEXT_KEPT_BYTES};
 use parking_lot::Mutex;
-use phoenixmldb_protocol::query_info::{QueryId, QueryInfo};
-use phoenixmldb_types::{NodeName, Timestamp, TxnHandle};
+use phoenixmldb_protocol::query_info::QueryInfo;
+use phoenixmldb_types::{Timestamp, TxnHandle};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -113,11 +113,11 @@ impl RunningQueries {
         RunningQuery { number, entry, list: self.clone() }
     }
 
-    /// The running queries, oldest first. `node` is this one.
-    pub(crate) fn list(&self, node: &NodeName) -> Vec<QueryInfo> {
+    /// The running queries, oldest first.
+    pub(crate) fn list(&self) -> Vec<QueryInfo> {
         let queries = self.0.lock();
         let info = |(number, entry): (&u64, &Arc<Entry>)| QueryInfo {
-            id: QueryId { number: *number, node: node.clone() },
+            number: *number,
             age: entry.begun.elapsed(),
             limit: entry.limit,
             items: entry.sent.items.load(Ordering::Relaxed),
@@ -149,6 +149,8 @@ impl RunningQueries {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use phoenixmldb_protocol::query_info::QueryId;
+    use phoenixmldb_types::NodeName;
 
     fn begin(list: &Arc<RunningQueries>, text: &str, now_ms: u64) -> RunningQuery {
         let (peer_address, limit) = ("10.0.0.9:50312", Duration::from_secs(30));
@@ -156,7 +158,7 @@ mod tests {
     }
 
     fn listed(list: &RunningQueries) -> Vec<QueryInfo> {
-        list.list(&NodeName::parse("node1").unwrap())
+        list.list()
     }
 
     #[tokio::test(start_paused = true)]
@@ -186,7 +188,7 @@ mod tests {
         assert!(list.kill(query.number));
         query.killed().await;
         drop(query);
-        let number = listed(&list)[0].id.number;
+        let number = listed(&list)[0].number;
         assert!(list.kill(number - 1), "it was ended by an operator before");
         assert!(!list.kill(number + 1), "no query had this number yet");
         drop(other);

@@ -9,9 +9,9 @@ use phoenixmldb_coordinator::{
     Router, ShardTransport, TransportError,
 };
 use phoenixmldb_memory::Account;
+use phoenixmldb_protocol::calls::{Request, Response};
 use phoenixmldb_protocol::items::ResultItem;
-use phoenixmldb_protocol::query_info::QueryInfo;
-use phoenixmldb_protocol::query_totals::QueryTotals;
+use phoenixmldb_protocol::shard_transport::Prober;
 use phoenixmldb_protocol::transport::{
     BlocksRequest, DocumentContent, DocumentStream, FragmentPart, FragmentRequest, FragmentStart, FragmentStream,
     FragmentSummary, Output, PageRequest, ReadRequest, SelectedDocument, Served, ShardChanges, ShardChangesRequest,
@@ -64,17 +64,32 @@ fn gone<T>() -> Result<T, TransportError> {
 struct Shards(Arc<Script>);
 
 #[phoenixmldb_types::boxed]
-impl ShardTransport for Shards {
-    fn is_alive(&self, _: &NodeName) -> bool {
-        true
+impl Prober for Shards {
+    fn lost_contact(&self, _: ShardId) -> Option<phoenixmldb_protocol::transport::LostContact> {
+        None
     }
 
     fn hears(&self, _: &NodeName) -> bool {
         true
     }
 
-    fn lost_contact(&self, _: ShardId) -> Option<phoenixmldb_protocol::transport::LostContact> {
-        None
+    fn is_alive(&self, _: &NodeName) -> bool {
+        true
+    }
+
+    async fn ping(&self, _: &MapNode, _: Duration) -> bool {
+        true
+    }
+
+    async fn leads(&self, _: &MapNode, _: ShardId, _: Duration) -> bool {
+        false
+    }
+}
+
+#[phoenixmldb_types::boxed]
+impl ShardTransport for Shards {
+    async fn call(&self, _: &MapNode, _: Request, _: Duration) -> Result<Response, TransportError> {
+        gone()
     }
 
     fn fragment_over(
@@ -84,10 +99,6 @@ impl ShardTransport for Shards {
         _: Duration,
     ) -> phoenixmldb_protocol::transport::FragmentStream {
         Box::pin(futures::stream::iter([gone()]))
-    }
-
-    async fn ping(&self, _: &MapNode, _: Duration) -> bool {
-        true
     }
 
     async fn write(&self, _: &MapNode, _: ShardId, _: &ShardCommand, _: Duration) -> Result<Outcome, TransportError> {
@@ -108,46 +119,6 @@ impl ShardTransport for Shards {
         gone()
     }
 
-    async fn get_many(
-        &self,
-        _: &MapNode,
-        _: ShardId,
-        _: &phoenixmldb_protocol::transport::BatchReadRequest,
-        _: Duration,
-    ) -> Result<phoenixmldb_protocol::transport::BatchRead, TransportError> {
-        gone()
-    }
-
-    async fn changes(
-        &self,
-        _: &MapNode,
-        _: ShardId,
-        _: &ShardChangesRequest,
-        _: Duration,
-    ) -> Result<ShardChanges, TransportError> {
-        gone()
-    }
-
-    async fn versions(
-        &self,
-        _: &MapNode,
-        _: ShardId,
-        _: &ShardVersionsRequest,
-        _: Duration,
-    ) -> Result<ShardVersions, TransportError> {
-        gone()
-    }
-
-    async fn blocks(
-        &self,
-        _: &MapNode,
-        _: ShardId,
-        _: &BlocksRequest,
-        _: Duration,
-    ) -> Result<Vec<Vec<u8>>, TransportError> {
-        gone()
-    }
-
     async fn list(
         &self,
         _: &MapNode,
@@ -155,39 +126,6 @@ impl ShardTransport for Shards {
         _: PageRequest<'_>,
         _: Duration,
     ) -> Result<ShardPage, TransportError> {
-        gone()
-    }
-
-    async fn statistics(
-        &self,
-        _: &MapNode,
-        _: ShardId,
-        _: ContainerId,
-        _: Duration,
-    ) -> Result<phoenixmldb_store::statistics::ContainerStatistics, TransportError> {
-        gone()
-    }
-
-    async fn pin_snapshot(&self, _: &MapNode, _: Timestamp, _: Duration) -> Result<(), TransportError> {
-        gone()
-    }
-
-    async fn revision(&self, _: &MapNode, _: ShardId, _: &[ContainerId], _: Duration) -> Result<u64, TransportError> {
-        gone()
-    }
-
-    async fn index_counts(
-        &self,
-        _: &MapNode,
-        _: ShardId,
-        _: ContainerId,
-        _: &[IndexKey],
-        _: Duration,
-    ) -> Result<Vec<(u64, u64)>, TransportError> {
-        gone()
-    }
-
-    async fn count(&self, _: &MapNode, _: ShardId, _: ContainerId, _: Duration) -> Result<(u64, u64), TransportError> {
         gone()
     }
 
@@ -233,20 +171,6 @@ impl ShardTransport for Shards {
         Ok(documents.chain(futures::stream::iter(end)).boxed())
     }
 
-    async fn resolved(&self, _: &MapNode, _: ShardId, _: Duration) -> Result<Served, TransportError> {
-        gone()
-    }
-
-    async fn transaction(
-        &self,
-        _: &MapNode,
-        _: ShardId,
-        _: TxnId,
-        _: Duration,
-    ) -> Result<(TxnStatus, Vec<ShardId>), TransportError> {
-        gone()
-    }
-
     async fn refresh(
         &self,
         _: &MapNode,
@@ -256,37 +180,6 @@ impl ShardTransport for Shards {
         _: Duration,
     ) -> Result<Validation, TransportError> {
         gone()
-    }
-
-    async fn transactions(
-        &self,
-        _: &MapNode,
-        _: Duration,
-    ) -> Result<(Vec<OpenTransaction>, Vec<Unfinished>), TransportError> {
-        gone()
-    }
-
-    async fn queries(&self, _: &MapNode, _: Duration) -> Result<Vec<QueryInfo>, TransportError> {
-        gone()
-    }
-
-    async fn query_totals(&self, _: &MapNode, _: Duration) -> Result<QueryTotals, TransportError> {
-        gone()
-    }
-
-    async fn kill_query(&self, _: &MapNode, _: u64, _: Duration) -> Result<bool, TransportError> {
-        gone()
-    }
-
-    async fn digest(
-        &self,
-        _: &MapNode,
-        _: ShardId,
-        _: ContainerId,
-        _: Timestamp,
-        _: Duration,
-    ) -> Result<Digest, TransportError> {
-        unreachable!("queries need no digest")
     }
 
     async fn distorted_below(&self) -> Timestamp {
@@ -580,8 +473,8 @@ async fn a_query_that_an_operator_ends_tells_its_caller_so() {
         // Nobody reads the result of the first one, which waits for its reader.
         let mut parts = coordinator.query(request, Duration::from_secs(600)).await.unwrap();
         let (listed, silent) = coordinator.all_queries(Duration::from_secs(1)).await.unwrap();
-        assert_eq!((listed.len(), listed[0].text.as_str(), silent), (1, text, Vec::new()));
-        let id = listed[0].id.to_string();
+        assert_eq!((listed.len(), listed[0].1.text.as_str(), silent), (1, text, Vec::new()));
+        let id = listed[0].0.to_string();
         coordinator.kill_query(&id, Duration::from_secs(1)).await.unwrap();
         while !coordinator.own_queries().is_empty() {
             tokio::task::yield_now().await;

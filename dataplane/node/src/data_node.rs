@@ -380,7 +380,6 @@ impl DataNode {
             self.replicas.clone(),
             self.timestamps.clone(),
             self.counters.clone(),
-            self.coordinator.clone(),
         )
         .add_to(routes);
     }

@@ -1,19 +1,8 @@
-//! The statistics of a container, as messages for clients and for other nodes.
+//! The statistics of a container, as messages for clients.
 
-use phoenixmldb_proto::internal::ShardStatisticsResponse;
 use phoenixmldb_proto::v1;
 use phoenixmldb_store::statistics::ContainerStatistics;
-use phoenixmldb_types::{ShardId, Timestamp};
-
-pub(crate) fn statistics_to_wire(statistics: ContainerStatistics) -> ShardStatisticsResponse {
-    let ContainerStatistics { documents, text_bytes, nodes, storage_bytes, index_bytes, modified } = statistics;
-    ShardStatisticsResponse { documents, text_bytes, nodes, storage_bytes, index_bytes, modified: modified.0 }
-}
-
-pub(crate) fn statistics_from_wire(response: ShardStatisticsResponse) -> ContainerStatistics {
-    let ShardStatisticsResponse { documents, text_bytes, nodes, storage_bytes, index_bytes, modified } = response;
-    ContainerStatistics { documents, text_bytes, nodes, storage_bytes, index_bytes, modified: Timestamp(modified) }
-}
+use phoenixmldb_types::ShardId;
 
 fn to_public(statistics: &ContainerStatistics, created_ms: u64) -> v1::ContainerStatistics {
     v1::ContainerStatistics {

@@ -2,7 +2,8 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | [`transport`], [`items`], [`query_info`] | what shards can be asked and what they answer; values and items as they travel |
+//! | [`transport`], [`calls`], [`items`], [`query_info`] | what shards can be asked and what they answer; values and items as they travel |
+//! | [`shard_transport`] | how a coordinator reaches replicas and other nodes |
 //! | [`query_totals`] | what queries have cost, by shape |
 //! | [`cluster_access`], [`kept_trees`] | what an executor needs from the coordinator of its node, and the reverse |
 //! | [`indexing`] | the index entries of documents; which conditions and orders an index answers |
@@ -12,6 +13,7 @@
 // Only crates of this workspace use this one. Comments are written where a name does not say enough.
 #![allow(missing_docs)]
 
+pub mod calls;
 pub mod cluster_access;
 pub mod error;
 pub mod indexing;
@@ -22,6 +24,7 @@ pub mod limits;
 pub mod projecting;
 pub mod query_info;
 pub mod query_totals;
+pub mod shard_transport;
 pub mod time;
 pub mod transport;
 mod transport_error;

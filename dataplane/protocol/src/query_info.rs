@@ -39,7 +39,8 @@ impl FromStr for QueryId {
 /// What an operator sees of a running query.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QueryInfo {
-    pub id: QueryId,
+    /// As in its [`QueryId`].
+    pub number: u64,
     /// How long the query has run.
     pub age: Duration,
     /// How long the query may run.

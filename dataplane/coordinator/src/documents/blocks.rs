@@ -62,7 +62,7 @@ impl Coordinator {
             };
             ask_any(router, shard, deadline, |node, left| async move {
                 let left = left.min(Duration::from_millis(BLOCKS_WAIT_MS_MAX));
-                match self.transport().blocks(&node, shard, request, left).await? {
+                match self.transport().ask(&node, (shard, request.clone()), left).await? {
                     blocks if (1..=request.places.len()).contains(&blocks.len()) => Ok(blocks),
                     _ => Err(TransportError::Failed("a replica returned blocks other than those requested".to_owned())),
                 }
@@ -135,7 +135,7 @@ impl Coordinator {
         let mut tried = Vec::new();
         for node in self.router().candidates(shard).into_iter().filter(|node| node.name != *self.router().own()) {
             let answer =
-                self.transport().blocks(&node, shard, request, Duration::from_millis(BLOCKS_WAIT_MS_MAX)).await;
+                self.transport().ask(&node, (shard, request.clone()), Duration::from_millis(BLOCKS_WAIT_MS_MAX)).await;
             match answer.map(|blocks| blocks.into_iter().next().filter(|block| content::check(block).is_ok())) {
                 Ok(Some(block)) => return Ok(block),
                 Ok(None) => tried.push(format!("{}: the returned data is corrupt", node.name)),

@@ -6,6 +6,7 @@ use crate::limits::{CONTAINERS_COUNTED_MAX, FAN_OUT_MAX, QUICK_FAN_OUT_MAX};
 use crate::shards::retry::{RequestKind, lost_quorum};
 use crate::shards::splits::ask_successors;
 use futures::{StreamExt, TryStreamExt};
+use phoenixmldb_protocol::calls::{ComputeDigest, CountDocuments, CountUnindexed, GetRevision, MeasureContainer};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{Read, ReadConsistency};
 use phoenixmldb_shard::columns::ColumnCommand;
@@ -203,13 +204,10 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<Vec<(u64, u64)>, CoordinatorError> {
         let deadline = Instant::now() + limit;
-        let (transport, id) = (self.transport(), container.id);
+        let id = container.id;
         let indexes: &Vec<IndexKey> = &container.all_indexes().iter().map(|index| index.key).collect();
-        let count = |shard| {
-            self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
-                transport.index_counts(&node, shard, id, indexes, left).await
-            })
-        };
+        let request = &CountUnindexed { container: id, indexes: indexes.clone() };
+        let count = |shard| self.call_leader(shard, request, deadline);
         let counts = self.ask_shards_of(id, QUICK_FAN_OUT_MAX, count).await?;
         let of_index = |at: usize| {
             let shards = counts.iter().filter_map(|(_, shard)| shard.get(at));
@@ -226,13 +224,8 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<Vec<(ShardId, ContainerStatistics)>, CoordinatorError> {
         let deadline = Instant::now() + limit;
-        let transport = self.transport();
-        let id = container.id;
-        let scan = |shard| {
-            self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
-                transport.statistics(&node, shard, id, left).await
-            })
-        };
+        let request = &MeasureContainer(container.id);
+        let scan = |shard| self.call_leader(shard, request, deadline);
         self.ask_every_shard(STATISTICS_SCANS_MAX, scan).await
     }
 
@@ -243,13 +236,9 @@ impl Coordinator {
         let container = self.find_container(&ContainerName::parse(name)?).await?;
         self.check_given_timestamp(at.0, ReadConsistency::Strong, limit).await?;
         self.clone().with_given_timestamp(Some(at.0)).check_snapshot(&container, Read::At(at), None)?;
-        let transport = self.transport();
         let id = container.id;
-        let scan = |shard| {
-            self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
-                transport.digest(&node, shard, id, at, left).await
-            })
-        };
+        let request = &ComputeDigest { container: id, at };
+        let scan = |shard| self.call_leader(shard, request, deadline);
         let digests = self.ask_shards_of(id, STATISTICS_SCANS_MAX, scan).await?;
         Ok(digests.into_iter().fold(Digest::default(), |all, (_, one)| all.with(one)))
     }
@@ -266,12 +255,8 @@ impl Coordinator {
         for id in ids {
             shards.extend(self.router().shards_of(*id)?);
         }
-        let transport = self.transport();
-        let ask = |shard| {
-            self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
-                transport.revision(&node, shard, ids, left).await
-            })
-        };
+        let request = &GetRevision(ids.clone());
+        let ask = |shard| self.call_leader(shard, request, deadline);
         let revisions = self.ask_shards(Vec::from_iter(shards), QUICK_FAN_OUT_MAX, ask).await?;
         Ok(BuildHasherDefault::<DefaultHasher>::default().hash_one((ids, revisions)))
     }
@@ -279,7 +264,7 @@ impl Coordinator {
     /// Error: this node is on the minority side of a partition. Clients would otherwise wait for a control leader until their
     /// deadline, as they do during an election.
     pub(super) async fn check_majority_side(&self) -> Result<(), CoordinatorError> {
-        match lost_quorum(self.router(), self.transport()).await {
+        match lost_quorum(self.router(), &**self.transport()).await {
             Some(minority) if self.control().refresh().await.is_err() => Err(minority),
             Some(_) | None => Ok(()),
         }
@@ -314,14 +299,10 @@ impl Coordinator {
     #[boxed]
     pub async fn container(&self, name: &str, limit: Duration) -> Result<(MapContainer, (u64, u64)), CoordinatorError> {
         let deadline = Instant::now() + limit;
-        let transport = self.transport();
         let count = |container: MapContainer| async move {
             let id = container.id;
-            let count = |shard| {
-                self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
-                    transport.count(&node, shard, id, left).await
-                })
-            };
+            let request = &CountDocuments { container: id, is_deleted: false };
+            let count = |shard| self.call_leader(shard, request, deadline);
             let counts = self.ask_shards_of(id, QUICK_FAN_OUT_MAX, count).await?;
             let total = counts.iter().fold((0, 0), |(documents, bytes), (_, (d, b))| (documents + d, bytes + b));
             Ok((container, total))

@@ -5,6 +5,7 @@ use crate::coordinator::Coordinator;
 use crate::limits::FAN_OUT_MAX;
 use crate::shards::retry::RequestKind;
 use phoenixmldb_access::holders;
+use phoenixmldb_protocol::calls::CountDocuments;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{PageRequest, Read};
 use phoenixmldb_shard::ShardCommand;
@@ -121,12 +122,8 @@ impl Coordinator {
     ) -> Result<(u64, u64), CoordinatorError> {
         let deadline = Instant::now() + limit;
         self.deleted_container(id).await?.ok_or_else(|| not_retained(id))?;
-        let transport = self.transport();
-        let count = |shard| {
-            self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
-                transport.count_deleted(&node, shard, id, left).await
-            })
-        };
+        let request = &CountDocuments { container: id, is_deleted: true };
+        let count = |shard| self.call_leader(shard, request, deadline);
         let counts = self.ask_every_shard(FAN_OUT_MAX, count).await?;
         Ok(counts.iter().fold((0, 0), |total, (_, shard)| (total.0 + shard.0, total.1 + shard.1)))
     }

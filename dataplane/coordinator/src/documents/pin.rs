@@ -4,6 +4,7 @@ use crate::coordinator::Coordinator;
 use crate::limits::{FAN_OUT_MAX, PIN_ANSWER_MS_MAX};
 use futures::StreamExt;
 use phoenixmldb_access::{Permission, Permissions};
+use phoenixmldb_protocol::calls::PinSnapshot;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_types::{MapContainer, MapNode, Timestamp, boxed};
 use std::time::Duration;
@@ -35,7 +36,7 @@ impl Coordinator {
         let others = map.nodes.iter().filter(|node| node.data && node.name != *self.router().own());
         let limit = limit.min(Duration::from_millis(PIN_ANSWER_MS_MAX));
         let tell = |node: MapNode| async move {
-            if let Err(error) = self.transport().pin_snapshot(&node, at, limit).await {
+            if let Err(error) = self.transport().ask(&node, PinSnapshot(at), limit).await {
                 tracing::debug!(node = %node.name, %error, "failed to pin a snapshot; the next renewal will retry");
             }
         };

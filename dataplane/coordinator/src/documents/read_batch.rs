@@ -135,7 +135,7 @@ impl Coordinator {
             let bytes_max = bytes_per_name * names.len() as u64;
             let request = &BatchReadRequest { container, names, read, bytes_max };
             let documents = self.ask_reader(shard, deadline, read, |node, left| async move {
-                transport.get_many(&node, shard, request, left).await
+                transport.ask(&node, (shard, request.clone()), left).await
             });
             let located = |(stored, content): (Stored, _)| (stored.name.clone(), Located { shard, stored, content });
             Ok::<Vec<_>, CoordinatorError>(documents.await?.into_iter().map(located).collect())

@@ -14,6 +14,7 @@ use crate::limits::{LEADER_POLL_MS_MAX, QUICK_FAN_OUT_MAX};
 use crate::shards::retry::{ask_any, lost_quorum};
 use crate::shards::splits::ask_successors;
 use futures::StreamExt;
+use phoenixmldb_protocol::calls::GetResolved;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{Read, ReadConsistency, Served};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp, boxed};
@@ -62,9 +63,9 @@ impl Coordinator {
         let mut asked = self.transport().timestamp(limit);
         let (now, minority) = match tokio::time::timeout(Duration::from_millis(LEADER_POLL_MS_MAX), &mut asked).await {
             Ok(Ok(now)) => return Ok(now),
-            Ok(failed) => (failed, lost_quorum(self.router(), self.transport()).await),
+            Ok(failed) => (failed, lost_quorum(self.router(), &**self.transport()).await),
             // Concurrently, because the two waits together would exceed a second.
-            Err(_) => futures::future::join(asked, lost_quorum(self.router(), self.transport())).await,
+            Err(_) => futures::future::join(asked, lost_quorum(self.router(), &**self.transport())).await,
         };
         now.map_err(|reason| minority.unwrap_or(CoordinatorError::ClockUnavailable { reason }))
     }
@@ -110,12 +111,11 @@ impl Coordinator {
         {
             return Ok((self.strong_point(at.or(Some(now.0)), Duration::ZERO).await?, Vec::new()));
         }
-        let resolved =
-            &|shard| {
-                ask_any(router, shard, deadline, move |node, left| async move {
-                    transport.resolved(&node, shard, left).await
-                })
-            };
+        let resolved = &|shard| {
+            ask_any(router, shard, deadline, move |node, left| async move {
+                transport.ask(&node, (shard, GetResolved), left).await
+            })
+        };
         let asked = futures::stream::iter(shards.to_vec()).map(|shard| ask_successors(router, shard, resolved));
         let answers: Vec<_> = asked.buffer_unordered(QUICK_FAN_OUT_MAX).concat().await;
         let mut served: Option<Served> = None;

@@ -115,7 +115,7 @@ impl Coordinator {
         let transport = self.transport();
         let ask = |shard| {
             self.ask_reader(shard, deadline, read, move |node, left| async move {
-                transport.versions(&node, shard, wanted, left).await
+                transport.ask(&node, (shard, wanted.clone()), left).await
             })
         };
         let listed = self.ask_shards(shards, FAN_OUT_MAX, ask).await?;
@@ -140,11 +140,7 @@ impl Coordinator {
             let scope = VersionScope::Document(name.clone());
             let wanted =
                 &ShardVersionsRequest { container: container.id, scope, at, is_stale: false, count: count + 1 };
-            let ask = |shard| {
-                self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
-                    transport.versions(&node, shard, wanted, left).await
-                })
-            };
+            let ask = |shard| self.call_leader(shard, wanted, deadline);
             // Earlier shard keys may have placed the document anywhere.
             let shards = match container.is_keyed() {
                 true => self

@@ -58,7 +58,7 @@ impl Coordinator {
     ) -> Result<Source, CoordinatorError> {
         let probe = &ShardChangesRequest { count: 0, ..request.clone() };
         ask_any(self.router(), shard, deadline, |node, left| async move {
-            let changes = self.transport().changes(&node, shard, probe, left).await?;
+            let changes = self.transport().ask(&node, (shard, probe.clone()), left).await?;
             Ok(Source { shard, node, changes })
         })
         .await
@@ -84,7 +84,7 @@ impl Coordinator {
                 Err(error) if error.code() == Code::ShardUnavailable => error,
                 gathered => return gathered,
             };
-            let minority = lost_quorum(self.router(), self.transport()).await;
+            let minority = lost_quorum(self.router(), &**self.transport()).await;
             if minority.is_some() || Instant::now() >= retry_until {
                 return Err(minority.unwrap_or(error));
             }
@@ -141,7 +141,7 @@ impl Coordinator {
     ) -> Result<(), CoordinatorError> {
         let request = ShardChangesRequest { after: source.changes.complete.clone(), ..request.clone() };
         let left = deadline.saturating_duration_since(Instant::now());
-        let more = self.transport().changes(&source.node, source.shard, &request, left).await;
+        let more = self.transport().ask(&source.node, (source.shard, request), left).await;
         let more = more.map_err(|error| error.for_query(source.shard))?;
         source.changes.versions.extend(more.versions);
         source.changes.complete = more.complete;

@@ -4,6 +4,7 @@ use crate::coordinator::Coordinator;
 use crate::limits::{FAN_OUT_MAX, QUERIES_ANSWER_MS_MAX};
 use futures::StreamExt;
 use phoenixmldb_access::Permission;
+use phoenixmldb_protocol::calls::{KillQuery, ListQueries, SumQueries};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::query_info::{QueryId, QueryInfo};
 use phoenixmldb_protocol::query_totals::QueryTotals;
@@ -21,30 +22,35 @@ impl Coordinator {
     /// The running queries that this node coordinates, oldest first.
     #[must_use]
     pub fn own_queries(&self) -> Vec<QueryInfo> {
-        self.running_queries().list(self.router().own())
+        self.running_queries().list()
     }
 
     /// The running queries of all nodes, the longest running first, and the nodes that do not answer.
     #[boxed]
-    pub async fn all_queries(&self, limit: Duration) -> Result<(Vec<QueryInfo>, Vec<NodeName>), CoordinatorError> {
+    pub async fn all_queries(
+        &self,
+        limit: Duration,
+    ) -> Result<(Vec<(QueryId, QueryInfo)>, Vec<NodeName>), CoordinatorError> {
         let (map, transport, limit) = (self.router().map()?, self.transport(), answer_limit(limit));
         let nodes: Vec<MapNode> = map.nodes.iter().filter(|node| node.data).cloned().collect();
         let asked = futures::stream::iter(nodes).map(|node| async move {
             if node.name == *self.router().own() {
                 return (node.name, Ok(self.own_queries()));
             }
-            let answer = transport.queries(&node, limit).await;
+            let answer = transport.ask(&node, ListQueries, limit).await;
             (node.name, answer)
         });
         let answers: Vec<_> = asked.buffer_unordered(FAN_OUT_MAX).collect().await;
         let (mut queries, mut silent) = (Vec::new(), Vec::new());
         for (node, answer) in answers {
             match answer {
-                Ok(running) => queries.extend(running),
+                Ok(running) => queries.extend(
+                    running.into_iter().map(|query| (QueryId { number: query.number, node: node.clone() }, query)),
+                ),
                 Err(_) => silent.push(node),
             }
         }
-        queries.sort_by_key(|query: &QueryInfo| (Reverse(query.age), query.id.number));
+        queries.sort_by_key(|(_, query)| (Reverse(query.age), query.number));
         silent.sort();
         Ok((queries, silent))
     }
@@ -55,14 +61,14 @@ impl Coordinator {
         self.shape_statistics().totals(Instant::now())
     }
 
-    /// What the queries of all nodes have cost, and the nodes that do not answer or do not know the call.
+    /// What the queries of all nodes have cost, and the nodes that do not answer.
     #[boxed]
     pub async fn all_query_totals(&self, limit: Duration) -> Result<(QueryTotals, Vec<NodeName>), CoordinatorError> {
         let map = self.router().map()?;
         let others: Vec<MapNode> =
             map.nodes.iter().filter(|node| node.data && node.name != *self.router().own()).cloned().collect();
         let asked = futures::stream::iter(others).map(|node| async move {
-            let answer = self.transport().query_totals(&node, answer_limit(limit)).await;
+            let answer = self.transport().ask(&node, SumQueries, answer_limit(limit)).await;
             (node.name, answer)
         });
         let mut answers = asked.buffer_unordered(FAN_OUT_MAX);
@@ -98,7 +104,7 @@ impl Coordinator {
         let has_ended = if id.node == *self.router().own() {
             self.kill_own_query(id.number)
         } else if let Some(node) = self.router().map()?.node(&id.node) {
-            let answer = self.transport().kill_query(node, id.number, answer_limit(limit)).await;
+            let answer = self.transport().ask(node, KillQuery(id.number), answer_limit(limit)).await;
             answer.map_err(|error| CoordinatorError::QueryOutOfReach {
                 id: id.to_string(),
                 node: id.node.to_string(),

@@ -4,56 +4,13 @@
 
 use crate::limits::{CUT_OFF_PROBE_REUSE_FACTOR_MAX, DOWN_NODE_WAIT_MS, LEADER_PROBE_MS_MAX, PING_MS_MAX};
 use crate::shards::router::Router;
-use async_trait::async_trait;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use phoenixmldb_protocol::transport::{LostContact, ShardTransport, TransportError};
-use phoenixmldb_types::{MapNode, NodeName, ShardId, Timestamp, TxnId, boxed};
+use phoenixmldb_protocol::shard_transport::Prober;
+use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_types::{MapNode, NodeName, ShardId, boxed};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
-
-/// The part of [`ShardTransport`] that probes need.
-#[async_trait]
-pub(crate) trait Prober: Sync {
-    fn lost_contact(&self, shard: ShardId) -> Option<LostContact>;
-
-    fn hears(&self, node: &NodeName) -> bool;
-
-    fn is_alive(&self, node: &NodeName) -> bool;
-
-    async fn ping(&self, node: &MapNode, limit: Duration) -> bool;
-
-    /// Whether the node's replica confirms that it leads the shard.
-    async fn leads(&self, node: &MapNode, shard: ShardId, limit: Duration) -> bool;
-}
-
-#[async_trait]
-impl Prober for Arc<dyn ShardTransport> {
-    fn lost_contact(&self, shard: ShardId) -> Option<LostContact> {
-        ShardTransport::lost_contact(&**self, shard)
-    }
-
-    fn hears(&self, node: &NodeName) -> bool {
-        ShardTransport::hears(&**self, node)
-    }
-
-    fn is_alive(&self, node: &NodeName) -> bool {
-        ShardTransport::is_alive(&**self, node)
-    }
-
-    async fn ping(&self, node: &MapNode, limit: Duration) -> bool {
-        ShardTransport::ping(&**self, node, limit).await
-    }
-
-    async fn leads(&self, node: &MapNode, shard: ShardId, limit: Duration) -> bool {
-        // Only a leader answers questions about transactions. This transaction does not exist, so the answer costs almost
-        // nothing.
-        let no_transaction = TxnId { anchor: shard, start_ts: Timestamp::ZERO };
-        let answer = ShardTransport::transaction(&**self, node, shard, no_transaction, limit).await;
-        matches!(answer, Ok(_) | Err(TransportError::Sealed { .. } | TransportError::Opening))
-    }
-}
 
 /// A node that is known to be down may just have returned, so it is asked, but hardly waited for.
 pub(crate) async fn unless_down<T>(

@@ -17,11 +17,12 @@
 //! shard's nodes are pinged first. If a majority is silent, the write is not sent to them, and its rejection is definite.
 
 use crate::limits::{LEADER_POLL_MS, LEADER_POLL_MS_MAX, OPENING_POLL_MS, SILENT_LEADER_MS, STALE_HEDGE_MS};
-use crate::shards::probes::{Prober, find_leader, silent_majority, unless_down};
+use crate::shards::probes::{find_leader, silent_majority, unless_down};
 use crate::shards::router::Router;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::shard_transport::Prober;
 use phoenixmldb_protocol::transport::{LostContact, TransportError};
 use phoenixmldb_types::limits::LEADER_WAIT_MS;
 use phoenixmldb_types::{Epoch, MapNode, NodeName, ShardId};

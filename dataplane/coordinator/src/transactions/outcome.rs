@@ -18,6 +18,7 @@ use crate::limits::{FAN_OUT_MAX, OUTCOME_POLL_MS};
 use crate::shards::splits::follow_splits;
 use crate::transactions::active::TransactionState;
 use futures::StreamExt;
+use phoenixmldb_protocol::calls::ListTransactions;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{OpenTransaction, Unfinished};
 use phoenixmldb_shard::Committed;
@@ -256,7 +257,7 @@ impl Coordinator {
         let map = self.router().map()?;
         let transport = self.transport();
         let asked = futures::stream::iter(map.nodes.iter().cloned())
-            .map(|node| async move { (node.name.clone(), transport.transactions(&node, limit).await) });
+            .map(|node| async move { (node.name.clone(), transport.ask(&node, ListTransactions, limit).await) });
         let answers: Vec<_> = asked.buffer_unordered(FAN_OUT_MAX).collect().await;
         let (mut open, mut unfinished, mut silent) = (Vec::new(), Vec::new(), Vec::new());
         for (node, answer) in answers {

@@ -61,11 +61,7 @@ impl Coordinator {
         txn: TxnId,
         deadline: Instant,
     ) -> Result<(TxnStatus, Vec<ShardId>), CoordinatorError> {
-        let transport = self.transport();
-        self.ask_leader(shard, deadline, RequestKind::Read, |node, left| async move {
-            transport.transaction(&node, shard, txn, left).await
-        })
-        .await
+        self.call_leader(shard, &txn, deadline).await
     }
 
     /// What a transaction had become when its anchor was sealed. Every child has inherited that.

@@ -50,7 +50,6 @@ mod rules;
 mod runner;
 mod seed;
 mod shard;
-mod shard_calls;
 pub(crate) mod shard_stream;
 mod transaction_id;
 mod transactions;

@@ -27,7 +27,7 @@ use phoenixmldb_proto::v1::{
 };
 use phoenixmldb_proto::violations;
 use phoenixmldb_protocol::items::Style;
-use phoenixmldb_protocol::query_info::QueryInfo;
+use phoenixmldb_protocol::query_info::{QueryId, QueryInfo};
 use phoenixmldb_types::Code;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_xdm::types::Occurrence;
@@ -266,11 +266,11 @@ pub(super) fn result_to_wire(part: ResultPart, is_packed: bool, now_ms: u64) -> 
     ExecuteResponse { packed: Some(packed), read, ..ExecuteResponse::default() }
 }
 
-fn running_to_wire(query: QueryInfo, now_ms: u64) -> RunningQuery {
+fn running_to_wire((id, query): (QueryId, QueryInfo), now_ms: u64) -> RunningQuery {
     let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-    let node = query.id.node.to_string();
+    let node = id.node.to_string();
     RunningQuery {
-        id: query.id.to_string(),
+        id: id.to_string(),
         age_ms: ms(query.age),
         timeout_ms: ms(query.limit),
         deadline_ms: now_ms.saturating_add(ms(query.limit.saturating_sub(query.age))),

@@ -1,19 +1,17 @@
 //! `ShardService` on the peer port: coordinators of other nodes call the replicas of this node.
 
-use super::shard_calls::{ShardCalls, name};
 use super::shard_stream::{self, CallServer};
 use crate::error::failed;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::metrics::counters::{NodeCounters, increment};
 use crate::replicas::{Reader, Replicas};
 use crate::timestamps::Timestamps;
-use crate::transport::calls::with_calls;
-use crate::transport::{error_to_wire, fragment_wire, multiplex, read_from_wire, rounds, stored_to_wire};
-use bytes::Bytes;
+use crate::transport::calls::Handlers;
+use crate::transport::messages::Wire;
+use crate::transport::{error_to_wire, fragment_wire, multiplex, rounds};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, future, stream};
-use phoenixmldb_coordinator::{Coordinator, TransportError};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::fragments_request::Kind;
 use phoenixmldb_proto::internal::shard_request::Call;
@@ -24,7 +22,7 @@ use phoenixmldb_proto::internal::{
     GrantRequest, GrantResponse, InventoryRequest, InventoryResponse, ReplyFrame, RequestContext, ScanRequest,
     ScanResponse, ShardHashRequest, ShardHashResponse, ShardRequest, ShardResponse, Voter,
 };
-use phoenixmldb_protocol::transport::FragmentStart;
+use phoenixmldb_protocol::transport::{FragmentStart, Read, TransportError};
 use phoenixmldb_raft::Peer;
 use phoenixmldb_raft::peer_connection::Closing;
 use phoenixmldb_runtime::blocking::catch_panic_async;
@@ -40,7 +38,8 @@ pub struct ShardRpc(Arc<Server>);
 struct Server {
     cluster_id: String,
     counters: Arc<NodeCounters>,
-    calls: ShardCalls,
+    replicas: Arc<Replicas>,
+    timestamps: Timestamps,
 }
 
 impl ShardRpc {
@@ -50,9 +49,8 @@ impl ShardRpc {
         replicas: Arc<Replicas>,
         timestamps: Timestamps,
         counters: Arc<NodeCounters>,
-        coordinator: Coordinator,
     ) -> Self {
-        Self(Arc::new(Server { cluster_id, counters, calls: ShardCalls { replicas, timestamps, coordinator } }))
+        Self(Arc::new(Server { cluster_id, counters, replicas, timestamps }))
     }
 
     pub fn add_to(self, routes: &mut RoutesBuilder) {
@@ -62,6 +60,10 @@ impl ShardRpc {
 }
 
 impl Server {
+    fn handlers(&self) -> Handlers<'_> {
+        Handlers { replicas: &self.replicas, timestamps: &self.timestamps }
+    }
+
     /// Serves a request within the time that its caller has left. Refuses requests of other clusters.
     async fn serve<T>(
         &self,
@@ -69,7 +71,7 @@ impl Server {
         work: impl Future<Output = Result<T, TransportError>>,
     ) -> Result<T, Status> {
         let context = context.unwrap_or_default();
-        if let Some(message) = wrong_cluster(&context, &self.cluster_id, &self.calls.replicas.incarnation()) {
+        if let Some(message) = wrong_cluster(&context, &self.cluster_id, &self.replicas.incarnation()) {
             increment(&self.counters.rejected_shard_requests);
             return Err(PublicError::new(Code::WrongCluster, message).into());
         }
@@ -106,25 +108,18 @@ type Answers<T> = BoxStream<'static, Result<T, Status>>;
 
 impl CallServer for Server {
     fn call(&self, request: ShardRequest) -> BoxFuture<'_, Result<ShardResponse, Status>> {
-        macro_rules! dispatch {
-            ($($method:ident $variant:ident $lane:ident $request:ident $response:ident;)*) => {
-                match request.call {
-                    $(Some(Call::$variant(request)) => {
-                        (request.context.clone(), self.calls.$method(request).map(|done| done.map(Answer::$variant)).boxed())
-                    })*
-                    Some(Call::Round(round)) => {
-                        let answered = rounds::serve(round, |request| self.call(request));
-                        return answered.map(|round| Ok(ShardResponse { answer: Some(Answer::Round(round)) })).boxed();
-                    }
-                    None => {
-                        let unknown = TransportError::Unreachable("the call is unknown".to_owned());
-                        return future::err(error_to_wire(unknown).into()).boxed();
-                    }
-                }
-            };
-        }
-        let (context, work) = with_calls!(dispatch);
-        self.serve(context, work).map(|answer| Ok(ShardResponse { answer: Some(answer?) })).boxed()
+        let received = match request.call {
+            Some(Call::Round(round)) => {
+                let answered = rounds::serve(round, |request| self.call(request));
+                return answered.map(|round| Ok(ShardResponse { answer: Some(Answer::Round(round)) })).boxed();
+            }
+            call => call.and_then(|call| self.handlers().receive(call)),
+        };
+        let Some((context, work)) = received else {
+            let unknown = TransportError::Unreachable("the call is unknown".to_owned());
+            return future::err(error_to_wire(unknown).into()).boxed();
+        };
+        self.serve(Some(context), work).map(|answer| Ok(ShardResponse { answer: Some(answer?) })).boxed()
     }
 
     fn fragments(
@@ -143,7 +138,7 @@ impl CallServer for Server {
                 started.map(|started| started.unwrap_or_else(|fault| Err(failed(&fault)))).boxed()
             };
             let account = phoenixmldb_memory::Account::default();
-            let starts = account.enter(|| self.calls.replicas.fragments(&shards, asked, limit, Reader::Remote));
+            let starts = account.enter(|| self.replicas.fragments(&shards, asked, limit, Reader::Remote));
             let starts = start.shards.iter().copied().zip(starts.into_iter().map(guarded));
             Ok(multiplex::respond(starts, controls, account))
         }))
@@ -190,7 +185,7 @@ impl ShardService for ShardRpc {
 
     async fn grant(&self, request: Request<GrantRequest>) -> Result<Response<GrantResponse>, Status> {
         let request = request.into_inner();
-        self.0.respond(request.context.clone(), self.0.calls.grant(request)).await
+        self.0.respond(request.context.clone(), self.0.handlers().grant(request)).await
     }
 
     async fn scan(&self, request: Request<ScanRequest>) -> Result<Response<Self::ScanStream>, Status> {
@@ -198,22 +193,17 @@ impl ShardService for ShardRpc {
         self.0
             .respond(request.context, async {
                 let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
-                let read = read_from_wire(request.read_timestamp, request.stale, request.is_snapshot);
-                let names = request.names.iter().map(|text| name(text)).collect::<Result<Vec<_>, _>>()?;
-                let documents = self
-                    .0
-                    .calls
-                    .replicas
-                    .scan(shard, container, Some(names).filter(|names| !names.is_empty()), read)
-                    .await?;
-                let documents = documents.map(|document| match document {
-                    Ok(Some((stored, content))) => {
-                        let (info, encoded) = (Some(stored_to_wire(&stored)), Bytes::from(content.to_bytes()));
-                        Ok(ScanResponse { info, encoded, end: false })
-                    }
-                    Ok(None) => Ok(ScanResponse { end: true, ..ScanResponse::default() }),
-                    Err(error) => Err(error_to_wire(error).into()),
-                });
+                let read = Read::from_wire((request.read_timestamp, request.stale, request.is_snapshot))?;
+                let names = Some(Vec::from_wire(request.names)?).filter(|names| !names.is_empty());
+                let documents =
+                    self.0.replicas.scan(shard, container, names, read).await?.map(|document| match document {
+                        Ok(Some(document)) => {
+                            let (info, encoded) = document.into_wire();
+                            Ok(ScanResponse { info, encoded, end: false })
+                        }
+                        Ok(None) => Ok(ScanResponse { end: true, ..ScanResponse::default() }),
+                        Err(error) => Err(error_to_wire(error).into()),
+                    });
                 Ok(Box::pin(documents) as Answers<ScanResponse>)
             })
             .await
@@ -224,7 +214,7 @@ impl ShardService for ShardRpc {
         let limit = Duration::from_millis(request.context.as_ref().map_or(0, |context| context.remaining_ms));
         self.0
             .respond(request.context, async {
-                let hashed = self.0.calls.replicas.hash(ShardId(request.shard), request.applied_index, limit).await?;
+                let hashed = self.0.replicas.hash(ShardId(request.shard), request.applied_index, limit).await?;
                 let (hash, keys, applied_index) = hashed;
                 Ok(ShardHashResponse { applied_index, hash, keys })
             })
@@ -232,7 +222,7 @@ impl ShardService for ShardRpc {
     }
 
     async fn get_inventory(&self, request: Request<InventoryRequest>) -> Result<Response<InventoryResponse>, Status> {
-        self.0.respond(request.into_inner().context, self.0.calls.replicas.inventory()).await
+        self.0.respond(request.into_inner().context, self.0.replicas.inventory()).await
     }
 
     async fn change_members(
@@ -241,7 +231,7 @@ impl ShardService for ShardRpc {
     ) -> Result<Response<ChangeMembersResponse>, Status> {
         // Where certificates say who calls.
         let caller = request.extensions().get::<Connection>().and_then(|by| by.identity.as_ref()?.disk());
-        if let Some(caller) = caller.filter(|caller| !self.0.calls.replicas.is_controller(*caller)) {
+        if let Some(caller) = caller.filter(|caller| !self.0.replicas.is_controller(*caller)) {
             let message = format!("only controllers may move replicas, and {caller} is not a controller");
             return Err(PublicError::new(Code::PermissionDenied, message).into());
         }
@@ -254,7 +244,7 @@ impl ShardService for ShardRpc {
                 };
                 let voters: Vec<Peer> = request.voters.into_iter().map(peer).collect();
                 let (group, epoch) = (GroupId(request.group), Epoch(request.epoch));
-                Ok(ChangeMembersResponse { agreed: self.0.calls.replicas.change_members(group, &voters, epoch).await? })
+                Ok(ChangeMembersResponse { agreed: self.0.replicas.change_members(group, &voters, epoch).await? })
             })
             .await
     }

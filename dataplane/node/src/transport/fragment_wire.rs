@@ -1,6 +1,6 @@
 //! Turns requests and results of fragments into messages between nodes, and back.
 
-use super::wire::{WireRead, read_from_wire, read_to_wire, stored_from_wire, stored_to_wire};
+use super::messages::Wire;
 use crate::error::failed;
 use phoenixmldb_proto::internal::{
     self as wire, AtomicValue, Binding, FragmentItem, FragmentOutput, FragmentResponse, FragmentsStart, RequestContext,
@@ -8,10 +8,8 @@ use phoenixmldb_proto::internal::{
 };
 use phoenixmldb_protocol::items::{JSON_BOOLEAN, JSON_NUMBER, ResultItem, Style, value_from_wire, value_to_wire};
 use phoenixmldb_protocol::transport::{
-    DocumentContent, FragmentPart, FragmentRequest, FragmentSummary, Output, PathCost, SelectedDocument,
-    TransportError, Tuple,
+    DocumentContent, FragmentPart, FragmentRequest, Output, SelectedDocument, TransportError, Tuple,
 };
-use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId};
 use phoenixmldb_xdm::QName;
 use phoenixmldb_xdm::atomic::{Atomic, AtomicType};
@@ -81,7 +79,7 @@ pub(super) fn request_to_wire(
         local: name.local.to_string(),
         values: values_to_wire(values),
     };
-    let WireRead { read_timestamp, stale, is_snapshot } = read_to_wire(request.read);
+    let (read_timestamp, stale, is_snapshot) = request.read.into_wire();
     wire::FragmentRequest {
         context,
         shard: shard.0,
@@ -124,7 +122,7 @@ pub(crate) fn request_from_wire(request: &wire::FragmentRequest) -> Result<Fragm
         container_name: request.container_name.clone(),
         folder: request.folder.clone(),
         hidden: hidden.map_err(|error| failed(&error))?,
-        read: read_from_wire(request.read_timestamp, request.stale, request.is_snapshot),
+        read: Wire::from_wire((request.read_timestamp, request.stale, request.is_snapshot))?,
         query: request.query.clone(),
         aggregate: request.aggregate,
         variables,
@@ -146,21 +144,6 @@ pub(crate) fn request_from_wire(request: &wire::FragmentRequest) -> Result<Fragm
 }
 
 pub(crate) fn part_to_wire(part: FragmentPart) -> FragmentResponse {
-    let summary = |summary: FragmentSummary| wire::FragmentSummary {
-        documents: summary.documents,
-        items: summary.items,
-        elapsed_us: summary.elapsed_us,
-        node: summary.node,
-        bytes: summary.bytes,
-        found_by: summary.found_by,
-        read_reason: summary.read_reason,
-        costs: summary
-            .costs
-            .into_iter()
-            .map(|cost| wire::PathCost { path: cost.path, documents: cost.documents })
-            .collect(),
-        expected_documents: summary.expected_documents,
-    };
     let key = |values: &Vec<Atomic>| SortKey { values: values_to_wire(values) };
     let tuple = |tuple: &Tuple| SortedTuple {
         first: u32::try_from(tuple.first).unwrap_or(u32::MAX),
@@ -170,7 +153,7 @@ pub(crate) fn part_to_wire(part: FragmentPart) -> FragmentResponse {
     };
     let selected = |SelectedDocument { stored, content }| {
         let DocumentContent::Encoded(content) = content else { unreachable!("only a local reader gets trees") };
-        wire::SelectedDocument { info: Some(stored_to_wire(&stored)), encoded: content.to_bytes().into() }
+        wire::SelectedDocument { info: stored.into_wire(), encoded: content.into_wire() }
     };
     // Each item has the URI of its document, container and name. The message has them once.
     let container = part.items.iter().find_map(|item| item.document.strip_suffix(&part.document)).unwrap_or_default();
@@ -183,7 +166,7 @@ pub(crate) fn part_to_wire(part: FragmentPart) -> FragmentResponse {
         container,
         values: values_to_wire(&part.values),
         tuples: part.tuples.iter().map(tuple).collect(),
-        summary: part.summary.map(summary),
+        summary: part.summary.into_wire(),
         documents: part.documents.into_iter().map(selected).collect(),
         items: part.items.into_iter().map(item).collect(),
         document: part.document,
@@ -198,24 +181,12 @@ pub(crate) fn part_from_wire(part: FragmentResponse) -> Result<FragmentPart, Tra
         kind: item.kind,
         document: if item.stored { whole.clone() } else { item.other_document },
     };
-    let summary = |summary: wire::FragmentSummary| FragmentSummary {
-        documents: summary.documents,
-        items: summary.items,
-        elapsed_us: summary.elapsed_us,
-        node: summary.node,
-        bytes: summary.bytes,
-        found_by: summary.found_by,
-        read_reason: summary.read_reason,
-        costs: summary.costs.into_iter().map(|cost| PathCost { path: cost.path, documents: cost.documents }).collect(),
-        expected_documents: summary.expected_documents,
-    };
     let tuple = |tuple: &SortedTuple| {
         let keys = tuple.keys.iter().map(|key| values_from_wire(&key.values)).collect::<Result<_, _>>()?;
         Ok(Tuple { first: tuple.first as usize, keys, document: tuple.document.clone(), items: tuple.items })
     };
     let selected = |document: wire::SelectedDocument| {
-        let content = EncodedDocument::from_bytes(&document.encoded).map_err(|error| failed(&error))?;
-        let stored = stored_from_wire(document.info.unwrap_or_default())?;
+        let (stored, content) = Wire::from_wire((document.info, document.encoded))?;
         Ok(SelectedDocument { stored, content: DocumentContent::Encoded(content) })
     };
     Ok(FragmentPart {
@@ -223,7 +194,7 @@ pub(crate) fn part_from_wire(part: FragmentResponse) -> Result<FragmentPart, Tra
         tuples: part.tuples.iter().map(tuple).collect::<Result<_, TransportError>>()?,
         values: values_from_wire(&part.values)?,
         items: part.items.into_iter().map(item).collect(),
-        summary: part.summary.map(summary),
+        summary: Wire::from_wire(part.summary)?,
         document: part.document,
     })
 }
@@ -231,7 +202,8 @@ pub(crate) fn part_from_wire(part: FragmentResponse) -> Result<FragmentPart, Tra
 #[cfg(test)]
 mod tests {
     use super::*;
-    use phoenixmldb_protocol::transport::Stored;
+    use phoenixmldb_protocol::transport::{FragmentSummary, Stored};
+    use phoenixmldb_store::EncodedDocument;
     use phoenixmldb_types::{DocumentName, Timestamp};
     use phoenixmldb_xdm::ParseOptions;
 

@@ -1,22 +1,12 @@
 //! Calls a replica: in this process if the replica is on this node, else through gRPC on the peer port of its node.
 //!
-//! | file | what |
-//! |---|---|
-//! | `calls` | the calls that have one request and one response |
-//! | `peers`, `stream` | connections to other nodes, and the lasting streams on them |
-//! | `rounds` | joins the quick reads of several shards into one call |
-//! | `forward` | forwards the calls of a transaction to its coordinator |
-//! | `wire`, `fragment_wire`, `changes_wire`, `totals_wire` | turn requests, answers and errors into messages and back |
-//! | `multiplex` | carries the fragments of several shards over one call |
-//! | `clock_group` | asks a member of the clock group for timestamps |
-//!
 //! `rpc/shard.rs` is the other end. The coordinator decides which replica is called, and how often.
 
 pub(crate) mod calls;
-pub(crate) mod changes_wire;
 mod clock_group;
 mod forward;
 pub(crate) mod fragment_wire;
+pub(crate) mod messages;
 pub(crate) mod multiplex;
 mod peers;
 pub(crate) mod rounds;
@@ -24,53 +14,61 @@ mod scrub;
 mod stream;
 #[cfg(test)]
 mod stream_test;
-pub(crate) mod totals_wire;
 mod wire;
 
 pub use clock_group::ClockGroup;
 pub(crate) use forward::{ForwardFailure, Forwarder};
 pub use peers::Peers;
-use peers::{Peer, open_stream, with_limit};
-use phoenixmldb_protocol::transport::{RefreshRequest, Validation};
 pub(crate) use scrub::ScrubPeers;
-pub(crate) use wire::{
-    error_to_wire, failure_to_wire, open_to_wire, read_from_wire, running_query_to_wire, served_to_wire,
-    stored_to_wire, unfinished_to_wire, wanted_from_wire,
-};
+pub(crate) use wire::{error_to_wire, failure_to_wire};
 
-use crate::error::failed;
 use crate::limits::CUT_OFF_GRACE_MS;
 use crate::replicas::{Reader, Replicas};
-use crate::statistics::statistics_from_wire;
 use crate::timestamps::Timestamps;
+use calls::Handlers;
 use futures::{FutureExt, StreamExt};
-use phoenixmldb_coordinator::{Coordinator, OpenTransaction};
+use messages::Wire;
+use peers::{Peer, open_stream, with_limit};
 use phoenixmldb_proto::internal::{
-    self, KillQueryRequest, QueriesRequest, ReadIndexesRequest, RequestContext, ScanRequest, ShardBlocksRequest,
-    ShardCountRequest, ShardGetManyRequest, ShardGetRequest, ShardGetResponse, ShardIndexCountsRequest,
-    ShardListRequest, ShardRefreshRequest, ShardResolvedRequest, ShardRevisionRequest, ShardTransactionRequest,
-    ShardWriteRequest, TransactionsRequest,
+    self, ReadIndexesRequest, RequestContext, ScanRequest, ShardGetRequest, ShardListRequest, ShardRefreshRequest,
+    ShardWriteRequest,
 };
-use phoenixmldb_protocol::query_info::QueryInfo;
-use phoenixmldb_protocol::query_totals::QueryTotals;
+use phoenixmldb_protocol::calls::{Request, Response};
+use phoenixmldb_protocol::shard_transport::{Prober, ShardTransport};
 use phoenixmldb_protocol::transport::{
-    BatchRead, BatchReadRequest, BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart,
-    FragmentStream, LostContact, PageRequest, Read, ReadRequest, Served, ShardChanges, ShardChangesRequest, ShardPage,
-    ShardTransport, ShardVersions, ShardVersionsRequest, Stored, TransportError, Unfinished, VersionScope,
+    ContentWanted, DocumentStream, FragmentRequest, FragmentStart, FragmentStream, LostContact, PageRequest, Read,
+    ReadRequest, RefreshRequest, Served, ShardPage, Stored, TransportError, Validation,
 };
-use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
+use phoenixmldb_shard::txn::ReadSet;
 use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_store::statistics::ContainerStatistics;
-use phoenixmldb_types::{ContainerId, Digest, DocumentName, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnId};
+use phoenixmldb_types::{ContainerId, DocumentName, MapNode, NodeName, ShardId, Timestamp, TxnId};
 use phoenixmldb_xdm::Tree;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
-use wire::{
-    WireRead, error_from_wire, open_from_wire, read_to_wire, running_query_from_wire, served_from_wire,
-    stored_from_wire, unfinished_from_wire, wanted_to_wire,
-};
+use wire::error_from_wire;
+
+/// The shard of a call, and how it reads there. `None` if only the time limit ends the wait for its response.
+fn awaited_read(request: &Request) -> Option<(ShardId, Read)> {
+    match request {
+        Request::GetMany((shard, request)) => Some((*shard, request.read)),
+        Request::Changes((shard, _)) | Request::Resolved((shard, _)) => Some((*shard, Read::Stale)),
+        Request::Versions((shard, _))
+        | Request::Count((shard, _))
+        | Request::Digest((shard, _))
+        | Request::Statistics((shard, _))
+        | Request::IndexCounts((shard, _))
+        | Request::Revision((shard, _))
+        | Request::Transaction((shard, _)) => Some((*shard, Read::Newest)),
+        Request::Blocks(_)
+        | Request::Transactions(_)
+        | Request::Queries(_)
+        | Request::QueryTotals(_)
+        | Request::KillQuery(_)
+        | Request::Pin(_) => None,
+    }
+}
 
 pub struct NodeTransport {
     own: NodeName,
@@ -105,23 +103,8 @@ impl NodeTransport {
     }
 
     fn context(&self, limit: Duration) -> Option<RequestContext> {
-        let remaining_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
         let (cluster_id, incarnation) = (self.cluster_id.clone(), self.replicas.incarnation());
-        Some(RequestContext { cluster_id, incarnation, from: self.own.to_string(), remaining_ms })
-    }
-
-    async fn count_remote(
-        &self,
-        node: &MapNode,
-        request: ShardCountRequest,
-        limit: Duration,
-    ) -> Result<(u64, u64), TransportError> {
-        let peer = self.peer(node)?;
-        self.call_remote(ShardId(request.shard), limit, async move {
-            let answer = peer.count(request).await?;
-            Ok((answer.documents, answer.bytes))
-        })
-        .await
+        Some(RequestContext { cluster_id, incarnation, from: self.own.to_string(), remaining_ms: limit.into_wire() })
     }
 
     /// Limits the time of a call to another node. The call is given up early if the replica here has lost touch with
@@ -165,7 +148,47 @@ impl NodeTransport {
 }
 
 #[phoenixmldb_types::boxed]
+impl Prober for NodeTransport {
+    fn lost_contact(&self, shard: ShardId) -> Option<LostContact> {
+        self.replicas.lost_contact(shard)
+    }
+
+    fn hears(&self, node: &NodeName) -> bool {
+        self.replicas.hears(node)
+    }
+
+    fn is_alive(&self, node: &NodeName) -> bool {
+        self.replicas.is_alive(node)
+    }
+
+    async fn ping(&self, node: &MapNode, limit: Duration) -> bool {
+        self.replicas.ping(node, limit).await
+    }
+
+    async fn leads(&self, node: &MapNode, shard: ShardId, limit: Duration) -> bool {
+        // Only a leader answers questions about transactions. This transaction does not exist, so the answer costs almost
+        // nothing.
+        let no_transaction = TxnId { anchor: shard, start_ts: Timestamp::ZERO };
+        let answer = self.call(node, (shard, no_transaction).into(), limit).await;
+        matches!(answer, Ok(_) | Err(TransportError::Sealed { .. } | TransportError::Opening))
+    }
+}
+
+#[phoenixmldb_types::boxed]
 impl ShardTransport for NodeTransport {
+    async fn call(&self, node: &MapNode, request: Request, limit: Duration) -> Result<Response, TransportError> {
+        if node.name == self.own {
+            let handlers = Handlers { replicas: &self.replicas, timestamps: &self.timestamps };
+            return with_limit(limit, handlers.serve(request, limit)).await;
+        }
+        let (peer, awaited) = (self.peer(node)?, awaited_read(&request));
+        let attempt = peer.request(self.context(limit), request);
+        match awaited {
+            Some((shard, read)) => self.read_remote(node, shard, read, limit, attempt).await,
+            None => with_limit(limit, attempt).await,
+        }
+    }
+
     async fn write(
         &self,
         node: &MapNode,
@@ -180,11 +203,7 @@ impl ShardTransport for NodeTransport {
             ShardWriteRequest { context: self.context(limit), shard: shard.0, command: command.to_bytes().into() };
         let peer = self.peer(node)?;
         // The coordinator decides when to abandon a write. It first checks that the node is unreachable and not just slow.
-        with_limit(limit, async move {
-            let answer = peer.write(request).await?;
-            Outcome::from_bytes(&answer.outcome).map_err(|error| failed(&error))
-        })
-        .await
+        Outcome::from_wire(with_limit(limit, peer.write(request)).await?.outcome)
     }
 
     async fn get(
@@ -198,8 +217,7 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return with_limit(limit, self.replicas.get(shard, container, name, read, content)).await;
         }
-        let WireRead { read_timestamp, stale, is_snapshot } = read_to_wire(read);
-        let with_content = content != ContentWanted::Nothing;
+        let (read_timestamp, stale, is_snapshot) = read.into_wire();
         let request = ShardGetRequest {
             context: self.context(limit),
             shard: shard.0,
@@ -208,149 +226,13 @@ impl ShardTransport for NodeTransport {
             read_timestamp,
             stale,
             is_snapshot,
-            with_content,
+            with_content: content != ContentWanted::Nothing,
             beginning_is_enough: content == ContentWanted::Beginning,
         };
         let peer = self.peer(node)?;
-        self.read_remote(node, shard, read, limit, async move {
-            let answer = peer.get(request).await?;
-            let served = served_from_wire(answer.read);
-            let Some(info) = answer.info else { return Ok((None, served)) };
-            let content = if with_content {
-                let content = EncodedDocument::from_bytes(&answer.encoded);
-                Some(content.map_err(|error| failed(&error))?)
-            } else {
-                None
-            };
-            Ok((Some((stored_from_wire(info)?, content)), served))
-        })
-        .await
-    }
-
-    async fn get_many(
-        &self,
-        node: &MapNode,
-        shard: ShardId,
-        request: &BatchReadRequest,
-        limit: Duration,
-    ) -> Result<BatchRead, TransportError> {
-        if node.name == self.own {
-            return with_limit(limit, self.replicas.get_many(shard, request)).await;
-        }
-        let read = request.read;
-        let WireRead { read_timestamp, stale, is_snapshot } = read_to_wire(request.read);
-        let request = ShardGetManyRequest {
-            context: self.context(limit),
-            shard: shard.0,
-            container: request.container.0,
-            names: request.names.iter().map(ToString::to_string).collect(),
-            read_timestamp,
-            stale,
-            is_snapshot,
-            bytes_max: request.bytes_max,
-        };
-        let document = |found: ShardGetResponse| {
-            let content = (!found.encoded.is_empty()).then(|| EncodedDocument::from_bytes(&found.encoded));
-            let content = content.transpose().map_err(|error| failed(&error))?;
-            Ok((stored_from_wire(found.info.unwrap_or_default())?, content))
-        };
-        let peer = self.peer(node)?;
-        self.read_remote(node, shard, read, limit, async move {
-            peer.get_many(request).await?.documents.into_iter().map(document).collect()
-        })
-        .await
-    }
-
-    async fn changes(
-        &self,
-        node: &MapNode,
-        shard: ShardId,
-        request: &ShardChangesRequest,
-        limit: Duration,
-    ) -> Result<ShardChanges, TransportError> {
-        if node.name == self.own {
-            return with_limit(limit, self.replicas.changes(shard, request)).await;
-        }
-        let request = internal::ShardChangesRequest {
-            context: self.context(limit),
-            shard: shard.0,
-            container: request.container.0,
-            prefix: request.prefix.clone(),
-            after: Some(changes_wire::position_to_wire(&request.after)),
-            until: request.until.0,
-            limit: request.count,
-        };
-        let peer = self.peer(node)?;
-        self.read_remote(node, shard, Read::Stale, limit, async move {
-            let answer = peer.changes(request).await?;
-            Ok(ShardChanges {
-                versions: changes_wire::versions_from_wire(answer.versions)?,
-                complete: changes_wire::position_from_wire(answer.complete)?,
-                resolved: Timestamp(answer.resolved),
-            })
-        })
-        .await
-    }
-
-    async fn versions(
-        &self,
-        node: &MapNode,
-        shard: ShardId,
-        request: &ShardVersionsRequest,
-        limit: Duration,
-    ) -> Result<ShardVersions, TransportError> {
-        if node.name == self.own {
-            return with_limit(limit, self.replicas.versions(shard, request)).await;
-        }
-        let (name, all_after) = match &request.scope {
-            VersionScope::Document(name) => (name.to_string(), None),
-            VersionScope::All { after: None } => (String::new(), Some(0)),
-            VersionScope::All { after: Some((name, version)) } => (name.to_string(), Some(version.0)),
-        };
-        let request = internal::ShardVersionsRequest {
-            context: self.context(limit),
-            shard: shard.0,
-            container: request.container.0,
-            name,
-            all_after,
-            stale: request.is_stale,
-            read_timestamp: request.at.0,
-            limit: request.count,
-        };
-        let peer = self.peer(node)?;
-        self.call_remote(shard, limit, async move {
-            let answer = peer.versions(request).await?;
-            Ok(ShardVersions {
-                versions: changes_wire::versions_from_wire(answer.versions)?,
-                floor: Timestamp(answer.floor),
-            })
-        })
-        .await
-    }
-
-    async fn blocks(
-        &self,
-        node: &MapNode,
-        shard: ShardId,
-        request: &BlocksRequest,
-        limit: Duration,
-    ) -> Result<Vec<Vec<u8>>, TransportError> {
-        if node.name == self.own {
-            return with_limit(limit, self.replicas.blocks(shard, request)).await;
-        }
-        let request = ShardBlocksRequest {
-            context: self.context(limit),
-            shard: shard.0,
-            container: request.container.0,
-            name: request.name.to_string(),
-            version: request.version.0,
-            places: request.places.clone(),
-            is_repair: request.is_repair,
-            wanted: request.wanted.clone().map(wanted_to_wire),
-        };
-        let peer = self.peer(node)?;
-        with_limit(limit, async move { Ok(peer.blocks(request).await?.blocks.into_iter().map(Vec::from).collect()) })
-            .await
+        let mut answer = self.read_remote(node, shard, read, limit, peer.get(request)).await?;
+        let served = Served::from_wire(answer.read.take())?;
+        Ok((answer.info.is_some().then(|| Wire::from_wire(answer)).transpose()?, served))
     }
 
     async fn list(
@@ -364,7 +246,7 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return with_limit(limit, self.replicas.list(shard, request)).await;
         }
-        let WireRead { read_timestamp, stale, is_snapshot } = read_to_wire(read);
+        let (read_timestamp, stale, is_snapshot) = read.into_wire();
         let request = ShardListRequest {
             context: self.context(limit),
             shard: shard.0,
@@ -379,12 +261,7 @@ impl ShardTransport for NodeTransport {
             is_snapshot,
         };
         let peer = self.peer(node)?;
-        self.read_remote(node, shard, read, limit, async move {
-            let answer = peer.list(request).await?;
-            let documents = answer.documents.into_iter().map(stored_from_wire).collect::<Result<_, _>>()?;
-            Ok(ShardPage { documents, more: answer.more, served: served_from_wire(answer.read) })
-        })
-        .await
+        ShardPage::from_wire(self.read_remote(node, shard, read, limit, peer.list(request)).await?)
     }
 
     fn fragments(
@@ -433,7 +310,7 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return with_limit(limit, self.replicas.scan(shard, container, names.map(<[_]>::to_vec), read)).await;
         }
-        let WireRead { read_timestamp, stale, is_snapshot } = read_to_wire(read);
+        let (read_timestamp, stale, is_snapshot) = read.into_wire();
         let (context, names) = (self.context(limit), names.into_iter().flatten().map(ToString::to_string).collect());
         let request =
             ScanRequest { context, shard: shard.0, container: container.0, read_timestamp, stale, is_snapshot, names };
@@ -445,143 +322,9 @@ impl ShardTransport for NodeTransport {
                 .into_inner();
             let documents = stream.map(|document| {
                 let document = document.map_err(|status| error_from_wire(&status))?;
-                if document.end {
-                    return Ok(None);
-                }
-                let content = EncodedDocument::from_bytes(&document.encoded);
-                let content = content.map_err(|error| failed(&error))?;
-                Ok(Some((stored_from_wire(document.info.unwrap_or_default())?, content)))
+                (!document.end).then(|| Wire::from_wire((document.info, document.encoded))).transpose()
             });
             Ok(documents.boxed())
-        })
-        .await
-    }
-
-    async fn count(
-        &self,
-        node: &MapNode,
-        shard: ShardId,
-        container: ContainerId,
-        limit: Duration,
-    ) -> Result<(u64, u64), TransportError> {
-        if node.name == self.own {
-            return with_limit(limit, self.replicas.count(shard, container)).await;
-        }
-        let request = ShardCountRequest {
-            context: self.context(limit),
-            shard: shard.0,
-            container: container.0,
-            is_deleted: false,
-        };
-        self.count_remote(node, request, limit).await
-    }
-
-    async fn count_deleted(
-        &self,
-        node: &MapNode,
-        shard: ShardId,
-        container: ContainerId,
-        limit: Duration,
-    ) -> Result<(u64, u64), TransportError> {
-        if node.name == self.own {
-            return with_limit(limit, self.replicas.count_deleted(shard, container)).await;
-        }
-        let request = ShardCountRequest {
-            context: self.context(limit),
-            shard: shard.0,
-            container: container.0,
-            is_deleted: true,
-        };
-        self.count_remote(node, request, limit).await
-    }
-
-    async fn digest(
-        &self,
-        node: &MapNode,
-        shard: ShardId,
-        container: ContainerId,
-        at: Timestamp,
-        limit: Duration,
-    ) -> Result<Digest, TransportError> {
-        if node.name == self.own {
-            return with_limit(limit, self.replicas.digest(shard, container, at)).await;
-        }
-        let request = internal::ShardDigestRequest {
-            context: self.context(limit),
-            shard: shard.0,
-            container: container.0,
-            read_timestamp: at.0,
-        };
-        let peer = self.peer(node)?;
-        self.call_remote(shard, limit, async move { Ok(Digest(peer.digest(request).await?.digest)) }).await
-    }
-
-    async fn statistics(
-        &self,
-        node: &MapNode,
-        shard: ShardId,
-        container: ContainerId,
-        limit: Duration,
-    ) -> Result<ContainerStatistics, TransportError> {
-        if node.name == self.own {
-            return with_limit(limit, self.replicas.statistics(shard, container, limit)).await;
-        }
-        let request = ShardCountRequest {
-            context: self.context(limit),
-            shard: shard.0,
-            container: container.0,
-            is_deleted: false,
-        };
-        let peer = self.peer(node)?;
-        self.call_remote(shard, limit, async move { peer.statistics(request).await.map(statistics_from_wire) }).await
-    }
-
-    async fn revision(
-        &self,
-        node: &MapNode,
-        shard: ShardId,
-        containers: &[ContainerId],
-        limit: Duration,
-    ) -> Result<u64, TransportError> {
-        if node.name == self.own {
-            return with_limit(limit, self.replicas.revision(shard, containers)).await;
-        }
-        let containers = containers.iter().map(|container| container.0).collect();
-        let request = ShardRevisionRequest { context: self.context(limit), shard: shard.0, containers };
-        let peer = self.peer(node)?;
-        self.call_remote(shard, limit, async move { Ok(peer.revision(request).await?.revision) }).await
-    }
-
-    async fn index_counts(
-        &self,
-        node: &MapNode,
-        shard: ShardId,
-        container: ContainerId,
-        indexes: &[IndexKey],
-        limit: Duration,
-    ) -> Result<Vec<(u64, u64)>, TransportError> {
-        if node.name == self.own {
-            return with_limit(limit, self.replicas.index_counts(shard, container, indexes)).await;
-        }
-        let (context, indexes) = (self.context(limit), indexes.iter().map(|index| index.0).collect());
-        let request = ShardIndexCountsRequest { context, shard: shard.0, container: container.0, indexes };
-        let peer = self.peer(node)?;
-        self.call_remote(shard, limit, async move {
-            let answer = peer.index_counts(request).await?;
-            Ok(answer.counts.iter().map(|counts| (counts.unfit, counts.unspecific)).collect())
-        })
-        .await
-    }
-
-    async fn resolved(&self, node: &MapNode, shard: ShardId, limit: Duration) -> Result<Served, TransportError> {
-        if node.name == self.own {
-            return self.replicas.resolved(shard);
-        }
-        let request = ShardResolvedRequest { context: self.context(limit), shard: shard.0 };
-        let peer = self.peer(node)?;
-        self.read_remote(node, shard, Read::Stale, limit, async move {
-            let answer = peer.resolved(request).await?;
-            Ok(served_from_wire(answer.read))
         })
         .await
     }
@@ -612,37 +355,6 @@ impl ShardTransport for NodeTransport {
 
     fn distance(&self) -> Duration {
         self.replicas.distance()
-    }
-
-    async fn transaction(
-        &self,
-        node: &MapNode,
-        shard: ShardId,
-        txn: TxnId,
-        limit: Duration,
-    ) -> Result<(TxnStatus, Vec<ShardId>), TransportError> {
-        if node.name == self.own {
-            return with_limit(limit, self.replicas.transaction(shard, txn)).await;
-        }
-        let request = ShardTransactionRequest {
-            context: self.context(limit),
-            shard: shard.0,
-            anchor: txn.anchor.0,
-            start_timestamp: txn.start_ts.0,
-        };
-        let peer = self.peer(node)?;
-        self.call_remote(shard, limit, async move {
-            let answer = peer.transaction(request).await?;
-            match Outcome::from_bytes(&answer.outcome) {
-                Ok(Outcome::Transaction(status)) => {
-                    Ok((status, answer.participants.into_iter().map(ShardId).collect()))
-                }
-                other => Err(TransportError::Failed(format!(
-                    "unexpected response to a transaction record request: {other:?}"
-                ))),
-            }
-        })
-        .await
     }
 
     async fn refresh(
@@ -677,85 +389,7 @@ impl ShardTransport for NodeTransport {
             others: others.iter().map(other).collect(),
         };
         let peer = self.peer(node)?;
-        self.call_remote(shard, limit, async move {
-            let answer = peer.refresh(request).await?;
-            match Outcome::from_bytes(&answer.outcome) {
-                Ok(Outcome::Done) => Ok(Validation::Passed(answer.validated.into_iter().map(ShardId).collect())),
-                Ok(Outcome::Refused(refusal)) => Ok(Validation::Refused(refusal)),
-                other => Err(TransportError::Failed(format!("unexpected response to read validation: {other:?}"))),
-            }
-        })
-        .await
-    }
-
-    async fn transactions(
-        &self,
-        node: &MapNode,
-        limit: Duration,
-    ) -> Result<(Vec<OpenTransaction>, Vec<Unfinished>), TransportError> {
-        if node.name == self.own {
-            let open = self.replicas.coordinator().map(Coordinator::open_transactions).unwrap_or_default();
-            return Ok((open, self.replicas.unfinished()?));
-        }
-        let request = TransactionsRequest { context: self.context(limit) };
-        let peer = self.peers.at(&node.peer_address)?;
-        with_limit(limit, async move {
-            let answer = peer.transactions(request).await?;
-            let open = answer.open.into_iter().map(open_from_wire).collect::<Result<_, _>>()?;
-            Ok((open, answer.unfinished.into_iter().map(unfinished_from_wire).collect::<Result<_, _>>()?))
-        })
-        .await
-    }
-
-    async fn queries(&self, node: &MapNode, limit: Duration) -> Result<Vec<QueryInfo>, TransportError> {
-        let request = QueriesRequest { context: self.context(limit) };
-        let peer = self.peers.at(&node.peer_address)?;
-        with_limit(limit, async move {
-            let answer = peer.queries(request).await?;
-            Ok(answer.queries.into_iter().map(|query| running_query_from_wire(query, &node.name)).collect())
-        })
-        .await
-    }
-
-    async fn query_totals(&self, node: &MapNode, limit: Duration) -> Result<QueryTotals, TransportError> {
-        let request = QueriesRequest { context: self.context(limit) };
-        let peer = self.peers.at(&node.peer_address)?;
-        with_limit(limit, async move {
-            let answer = peer.query_totals(request).await?;
-            Ok(totals_wire::from_wire(answer))
-        })
-        .await
-    }
-
-    async fn kill_query(&self, node: &MapNode, number: u64, limit: Duration) -> Result<bool, TransportError> {
-        let request = KillQueryRequest { context: self.context(limit), number };
-        let peer = self.peers.at(&node.peer_address)?;
-        with_limit(limit, async move {
-            let answer = peer.kill_query(request).await?;
-            Ok(answer.killed)
-        })
-        .await
-    }
-
-    async fn pin_snapshot(&self, node: &MapNode, at: Timestamp, limit: Duration) -> Result<(), TransportError> {
-        let request = internal::PinRequest { context: self.context(limit), timestamp: at.0 };
-        with_limit(limit, self.peer(node)?.pin(request)).await.map(drop)
-    }
-
-    fn hears(&self, node: &NodeName) -> bool {
-        self.replicas.hears(node)
-    }
-
-    fn is_alive(&self, node: &NodeName) -> bool {
-        self.replicas.is_alive(node)
-    }
-
-    fn lost_contact(&self, shard: ShardId) -> Option<LostContact> {
-        self.replicas.lost_contact(shard)
-    }
-
-    async fn ping(&self, node: &MapNode, limit: Duration) -> bool {
-        self.replicas.ping(node, limit).await
+        Validation::from_wire(self.call_remote(shard, limit, peer.refresh(request)).await?)
     }
 
     async fn distorted_below(&self) -> Timestamp {

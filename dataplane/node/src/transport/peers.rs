@@ -4,12 +4,9 @@
 //! canceled at once. Scans and forwarded calls stay open as long as their readers want, and are canceled with them. On
 //! connections of their own they can disturb only each other.
 
-use super::calls::with_calls;
 use super::multiplex;
 use super::rounds::{Rounds, is_quick_read};
 use super::stream::{CallStream, StreamedCall};
-use super::wire::error_from_wire;
-use crate::error::failed;
 use crate::limits::{
     BULK_CONNECTIONS_MAX, CONNECTION_WINDOW_BYTES, KEEP_ALIVE_MS, KEEP_ALIVE_TIMEOUT_MS, LANE_WINDOW_BYTES,
     MESSAGE_BYTES_MAX, STREAM_PIECE_BYTES_MAX, STREAM_WINDOW_BYTES,
@@ -21,7 +18,7 @@ use phoenixmldb_proto::internal::forward_service_client::ForwardServiceClient;
 use phoenixmldb_proto::internal::shard_request::Call;
 use phoenixmldb_proto::internal::shard_response::Answer;
 use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
-use phoenixmldb_proto::internal::{self, FragmentsStart, ShardRequest};
+use phoenixmldb_proto::internal::{FragmentsStart, ShardRequest};
 use phoenixmldb_protocol::transport::{FragmentStart, TransportError};
 use phoenixmldb_raft::dialer::{Security, Stamp};
 use phoenixmldb_raft::peer_channel::PeerChannel;
@@ -39,7 +36,7 @@ type Dial = Arc<dyn Fn(&str) -> PeerChannel + Send + Sync>;
 
 /// Calls that may queue behind each other.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Lane {
+pub(super) enum Lane {
     /// Writes, and reads of single documents.
     Documents,
     /// Small calls with short time limits: timestamps, transaction records and pings.
@@ -112,22 +109,6 @@ fn client(channel: &PeerChannel) -> ShardServiceClient<PeerChannel> {
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-macro_rules! methods {
-    ($($method:ident $variant:ident $lane:ident $request:ident $response:ident;)*) => {
-        impl Peer {$(
-            pub(super) async fn $method(&self, request: internal::$request) -> Result<internal::$response, TransportError> {
-                match self.call(Lane::$lane, Call::$variant(request)).await {
-                    Ok(Some(Answer::$variant(response))) => Ok(response),
-                    Ok(_) => Err(failed(&"the response belongs to another kind of request")),
-                    Err(status) => Err(error_from_wire(&status)),
-                }
-            }
-        )*}
-    };
-}
-
-with_calls!(methods);
-
 impl Peer {
     fn connect(&self, lane: Lane, endpoint: Endpoint) -> PeerChannel {
         let endpoint = match (&self.dial, lane) {
@@ -176,7 +157,7 @@ impl Peer {
         });
     }
 
-    async fn call(&self, lane: Lane, call: Call) -> Result<Option<Answer>, Status> {
+    pub(super) async fn call(&self, lane: Lane, call: Call) -> Result<Option<Answer>, Status> {
         if is_quick_read(&call)
             && let Some(answer) = Box::pin(self.rounds[lane as usize].join(&call, |round| self.send(lane, round))).await
         {

@@ -1,24 +1,16 @@
-//! Turns requests and answers of replicas into messages, their errors into statuses, and both back.
+//! Turns the errors of replicas into statuses, and back.
 //!
 //! An error arrives as the same [`TransportError`] that the other node returned. A broken connection is different:
 //! unless the request was certainly never sent, the other node may have carried it out, and the coordinator has to know
-//! that. `fragment_wire.rs` does the same for fragments.
+//! that.
 
-use crate::error::failed;
-use phoenixmldb_coordinator::{Isolation, OpenTransaction};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::call_outcome::never_sent;
-use phoenixmldb_proto::internal::{
-    self, OpenTransactionInfo, RunningQueryInfo, ShardFailure, ShardReadInfo, StoredInfo, UnfinishedInfo,
-};
-use phoenixmldb_protocol::query_info::{QueryId, QueryInfo};
-use phoenixmldb_protocol::transport::{Read, Served, Stored, TransportError, Unfinished};
-use phoenixmldb_shard::Outcome;
-use phoenixmldb_store::outline::WantedNames;
+use phoenixmldb_proto::internal::ShardFailure;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{Code, ContainerId, DocumentName, Epoch, NodeName, ShardId, Timestamp, TxnHandle, TxnId};
+use phoenixmldb_types::{Code, ContainerId, Epoch, NodeName, Timestamp};
 use phoenixmldb_xdm::error::Cause;
-use std::time::Duration;
 use tonic::Status;
 use tonic_types::StatusExt;
 
@@ -121,178 +113,6 @@ pub(super) fn error_from_wire(status: &Status) -> TransportError {
         // `WRONG_CLUSTER`, and codes that only a newer release sends.
         _ => TransportError::Unreachable(error.message),
     }
-}
-
-pub(crate) fn stored_to_wire(stored: &Stored) -> StoredInfo {
-    StoredInfo {
-        name: stored.name.to_string(),
-        version: stored.version.0,
-        created: stored.created.0,
-        bytes: stored.bytes,
-        nodes: stored.nodes,
-        content_hash: stored.content_hash,
-        placed_by: stored.placed_by,
-        media_type: stored.media_type.as_ref().map(ToString::to_string).unwrap_or_default(),
-    }
-}
-
-pub(super) fn stored_from_wire(info: StoredInfo) -> Result<Stored, TransportError> {
-    let name = DocumentName::parse(&info.name).map_err(|error| failed(&error))?;
-    Ok(Stored {
-        name,
-        version: Timestamp(info.version),
-        created: Timestamp(info.created),
-        bytes: info.bytes,
-        nodes: info.nodes,
-        content_hash: info.content_hash,
-        placed_by: info.placed_by,
-        media_type: phoenixmldb_types::MediaType::parse_optional(&info.media_type).map_err(|error| failed(&error))?,
-    })
-}
-
-pub(crate) fn served_to_wire(served: Served) -> ShardReadInfo {
-    ShardReadInfo {
-        read_timestamp: served.read_ts.0,
-        stale: served.stale,
-        applied_index: served.applied_index,
-        last_leader_contact_ms: served.last_leader_contact_ms,
-        node: served.node,
-    }
-}
-
-pub(super) fn served_from_wire(info: Option<ShardReadInfo>) -> Served {
-    let info = info.unwrap_or_default();
-    Served {
-        read_ts: Timestamp(info.read_timestamp),
-        stale: info.stale,
-        applied_index: info.applied_index,
-        last_leader_contact_ms: info.last_leader_contact_ms,
-        node: info.node,
-    }
-}
-
-fn ms(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
-}
-
-pub(crate) fn running_query_to_wire(query: QueryInfo) -> RunningQueryInfo {
-    RunningQueryInfo {
-        number: query.id.number,
-        age_ms: ms(query.age),
-        limit_ms: ms(query.limit),
-        items: query.items,
-        bytes: query.bytes,
-        peer_address: query.peer_address,
-        transaction: query.transaction.map_or(0, |transaction| transaction.0.0),
-        text: query.text,
-    }
-}
-
-/// `node` is the one that has answered.
-pub(super) fn running_query_from_wire(query: RunningQueryInfo, node: &NodeName) -> QueryInfo {
-    QueryInfo {
-        id: QueryId { number: query.number, node: node.clone() },
-        age: Duration::from_millis(query.age_ms),
-        limit: Duration::from_millis(query.limit_ms),
-        items: query.items,
-        bytes: query.bytes,
-        peer_address: query.peer_address,
-        transaction: (query.transaction != 0).then_some(TxnHandle(Timestamp(query.transaction))),
-        text: query.text,
-    }
-}
-
-pub(crate) fn open_to_wire(open: &OpenTransaction) -> OpenTransactionInfo {
-    OpenTransactionInfo {
-        start_timestamp: open.handle.0.0,
-        node: open.node.to_string(),
-        serializable: open.isolation == Isolation::Serializable,
-        read_only: open.read_only,
-        timeout_ms: ms(open.timeout),
-        age_ms: ms(open.age),
-        writes: open.writes,
-        committing: open.committing,
-        owner: open.owner.clone(),
-    }
-}
-
-pub(super) fn open_from_wire(open: OpenTransactionInfo) -> Result<OpenTransaction, TransportError> {
-    let node = NodeName::parse(&open.node).map_err(|error| failed(&error))?;
-    Ok(OpenTransaction {
-        handle: TxnHandle(Timestamp(open.start_timestamp)),
-        node,
-        isolation: if open.serializable { Isolation::Serializable } else { Isolation::Snapshot },
-        read_only: open.read_only,
-        timeout: Duration::from_millis(open.timeout_ms),
-        age: Duration::from_millis(open.age_ms),
-        writes: open.writes,
-        committing: open.committing,
-        owner: open.owner,
-    })
-}
-
-pub(crate) fn unfinished_to_wire(left: &Unfinished) -> UnfinishedInfo {
-    let outcome = left.status.map(|status| Outcome::Transaction(status).to_bytes()).unwrap_or_default();
-    UnfinishedInfo {
-        start_timestamp: left.txn.start_ts.0,
-        anchor: left.txn.anchor.0,
-        shard: left.shard.0,
-        outcome: outcome.into(),
-        locks: left.locks,
-        deadline: left.deadline.map_or(0, |deadline| deadline.0),
-    }
-}
-
-pub(super) fn unfinished_from_wire(left: UnfinishedInfo) -> Result<Unfinished, TransportError> {
-    let outcome = Some(&left.outcome).filter(|bytes| !bytes.is_empty()).map(|bytes| Outcome::from_bytes(bytes));
-    let status = match outcome {
-        None => None,
-        Some(Ok(Outcome::Transaction(status))) => Some(status),
-        Some(other) => return Err(TransportError::Failed(format!("unexpected transaction record: {other:?}"))),
-    };
-    Ok(Unfinished {
-        txn: TxnId { anchor: ShardId(left.anchor), start_ts: Timestamp(left.start_timestamp) },
-        shard: ShardId(left.shard),
-        status,
-        locks: left.locks,
-        deadline: (left.deadline != 0).then_some(Timestamp(left.deadline)),
-    })
-}
-
-/// The fields with which requests say how to read.
-pub(crate) struct WireRead {
-    /// 0 if the read is not at a timestamp.
-    pub(crate) read_timestamp: u64,
-    pub(crate) stale: bool,
-    pub(crate) is_snapshot: bool,
-}
-
-pub(crate) fn read_to_wire(read: Read) -> WireRead {
-    WireRead {
-        read_timestamp: read.timestamp().unwrap_or_default().0,
-        stale: read.is_stale(),
-        is_snapshot: matches!(read, Read::Snapshot(_)),
-    }
-}
-
-pub(crate) fn read_from_wire(read_timestamp: u64, stale: bool, is_snapshot: bool) -> Read {
-    match (read_timestamp, stale) {
-        (0, true) => Read::Stale,
-        (at, true) => Read::StaleAt(Timestamp(at)),
-        (0, false) => Read::Newest,
-        (at, false) if is_snapshot => Read::Snapshot(Timestamp(at)),
-        (at, false) => Read::At(Timestamp(at)),
-    }
-}
-
-pub(crate) fn wanted_to_wire(WantedNames { names, contents, inside }: WantedNames) -> internal::WantedNames {
-    internal::WantedNames { names, contents, inside }
-}
-
-pub(crate) fn wanted_from_wire(
-    internal::WantedNames { names, contents, inside }: internal::WantedNames,
-) -> WantedNames {
-    WantedNames { names, contents, inside }
 }
 
 #[cfg(test)]
