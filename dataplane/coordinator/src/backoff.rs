@@ -12,7 +12,7 @@ pub struct ConflictBackoff {
 impl ConflictBackoff {
     /// For a write whose caller waits until `deadline`. The last part of the time is left for storing the answer "given
     /// up".
-    pub(crate) fn new(deadline: Instant) -> Self {
+    pub fn new(deadline: Instant) -> Self {
         let now = Instant::now();
         let left = deadline.saturating_duration_since(now);
         let for_attempts = (left * CONFLICT_TIME_PERCENT / 100).min(Duration::from_millis(CONFLICT_MS_MAX));
@@ -29,7 +29,7 @@ impl ConflictBackoff {
     }
 
     /// Pauses before the next attempt. Returns false at once when it is time to give up. Cancel safe.
-    pub(crate) async fn pause(&mut self) -> bool {
+    pub async fn pause(&mut self) -> bool {
         self.pause_as(0).await
     }
 

@@ -16,9 +16,9 @@ use std::collections::BTreeMap;
 
 /// Identifies a document as the shards do.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub(crate) struct DocumentKey {
-    pub(crate) container: ContainerId,
-    pub(crate) name: DocumentName,
+pub struct DocumentKey {
+    pub container: ContainerId,
+    pub name: DocumentName,
 }
 
 impl DocumentKey {
@@ -29,7 +29,7 @@ impl DocumentKey {
 
     /// The container in which the document was found by the name `known_as`. Error: it has since been deleted or
     /// renamed. The indexes and the shard key of its successor must not be applied to the document.
-    pub(crate) fn present_container(
+    pub fn present_container(
         &self,
         router: &Router,
         known_as: &ContainerName,
@@ -44,13 +44,13 @@ impl DocumentKey {
 
 /// A change of one document that waits for its commit.
 #[derive(Clone, Debug)]
-pub(crate) struct Write {
+pub struct Write {
     /// The name by which the container was found, and on which the caller needs permissions.
-    pub(crate) container: ContainerName,
-    pub(crate) change: Change,
+    pub container: ContainerName,
+    pub change: Change,
 }
 
-pub(crate) type Writes = BTreeMap<DocumentKey, Write>;
+pub type Writes = BTreeMap<DocumentKey, Write>;
 
 /// One shard's part of a change to a document.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,38 +1,27 @@
 //! The coordinator of a node: what it holds, how it finds containers, and how it asks shards.
 //!
-//! The requests of clients are further methods of [`Coordinator`], in the folders `documents`, `transactions` and
-//! `query`.
+//! The requests of clients are further methods of [`Coordinator`], in the folders `documents` and `transactions`.
 
 use crate::change::{DocumentKey, Write};
 use crate::control_plane::ControlPlane;
 use crate::documents::coverage::Coverage;
 use crate::limits::READ_QUORUM_WAIT_MS;
-use crate::query::compiled::CompiledQuery;
-use crate::query::hints::outline_cache::OutlineCache;
-use crate::query::key_findings::KeySurveys;
-use crate::query::namespaces::mentions::Mentions;
-use crate::query_cache::QueryCache;
-use crate::query_shape::QueryShape;
 use crate::restores;
-use crate::running_queries::RunningQueries;
-use crate::shape_statistics::ShapeStatistics;
 use crate::shards::remote_reads::RemoteReads;
 use crate::shards::retry::{RequestKind, ask_any, ask_leader};
 use crate::shards::router::Router;
-use crate::slow_queries::SlowQueries;
 use crate::snapshot_pins::SnapshotPins;
-use crate::spill_space::SpillSpace;
-use crate::stylesheet_cache::StylesheetCache;
 use crate::transactions::attempt::RecentConflicts;
 use crate::transactions::table::TransactionTable;
 use crate::value_directories::budget::EntryAdmission;
 use phoenixmldb_access::{Call, Permission, Permissions};
 use phoenixmldb_protocol::calls;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::kept_trees::KeptTrees;
 use phoenixmldb_protocol::shard_transport::ShardTransport;
 use phoenixmldb_protocol::transport::{Read, TransportError};
 use phoenixmldb_runtime::admission::{QueryAdmission, Slot};
+use phoenixmldb_runtime::query_shape::QueryShape;
+use phoenixmldb_runtime::shape_statistics::ShapeStatistics;
 use phoenixmldb_schema::ValidatorCache;
 use phoenixmldb_shard::{Change, Dates, Outcome, ShardCommand};
 use phoenixmldb_types::clock::Clock;
@@ -40,9 +29,7 @@ use phoenixmldb_types::idempotency::IdempotencyKey;
 use phoenixmldb_types::limits::{LEADER_WAIT_MS, TRANSACTION_BYTES_MAX};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ClusterMap, Code, ContainerId, ContainerName, MapContainer, MapNode, ShardId, Timestamp};
-use phoenixmldb_xquery::distribute::FragmentPlan;
 use std::future::Future;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -81,23 +68,13 @@ struct Shared {
     remote_reads: Arc<RemoteReads>,
     transaction_bytes_max: u64,
     queries: QueryAdmission,
-    spill_space: Option<Arc<SpillSpace>>,
-    running_queries: Arc<RunningQueries>,
-    slow_queries: Arc<SlowQueries>,
     shape_statistics: Arc<ShapeStatistics>,
     snapshot_pins: Arc<SnapshotPins>,
     entry_admission: Arc<EntryAdmission>,
-    compiled_queries: Arc<QueryCache<CompiledQuery>>,
-    stylesheet_cache: Arc<StylesheetCache>,
-    fragment_plans: Arc<QueryCache<Arc<FragmentPlan>>>,
-    query_mentions: Arc<QueryCache<Arc<Mentions>>>,
-    outline_cache: Arc<OutlineCache>,
-    key_surveys: Arc<KeySurveys>,
     validators: Arc<ValidatorCache>,
     bundle_loads: Arc<tokio::sync::Mutex<()>>,
     /// For Schematron rules that ask for the date.
     clock: Option<Arc<dyn Clock>>,
-    kept_trees: Option<Arc<dyn KeptTrees>>,
 }
 
 impl Coordinator {
@@ -112,22 +89,12 @@ impl Coordinator {
             remote_reads: Arc::default(),
             transaction_bytes_max: TRANSACTION_BYTES_MAX,
             queries: QueryAdmission::default(),
-            spill_space: None,
-            running_queries: Arc::default(),
-            slow_queries: Arc::default(),
             shape_statistics: Arc::default(),
             snapshot_pins: Arc::default(),
             entry_admission: Arc::default(),
-            compiled_queries: Arc::default(),
-            stylesheet_cache: Arc::default(),
-            fragment_plans: Arc::default(),
-            query_mentions: Arc::default(),
-            outline_cache: Arc::default(),
-            key_surveys: Arc::default(),
             validators: Arc::default(),
             bundle_loads: Arc::default(),
             clock: None,
-            kept_trees: None,
         };
         Self {
             shared: Arc::new(shared),
@@ -160,35 +127,6 @@ impl Coordinator {
         self.configured(|shared| shared.transactions = Arc::new(TransactionTable::new(bytes)))
     }
 
-    /// Lets large sorts spill to unnamed temporary files in this directory.
-    #[must_use]
-    pub fn with_spill_directory(self, directory: PathBuf) -> Self {
-        self.configured(|shared| {
-            shared.spill_space = Some(Arc::new(SpillSpace::new(directory, crate::limits::SPILLED_BYTES_MAX)))
-        })
-    }
-
-    #[must_use]
-    pub fn spill_space(&self) -> Option<&Arc<SpillSpace>> {
-        self.shared.spill_space.as_ref()
-    }
-
-    /// Sets another time from which queries are logged as slow; `None`: none is.
-    #[must_use]
-    pub fn with_slow_queries_from(self, threshold: Option<Duration>) -> Self {
-        self.configured(|shared| shared.slow_queries = Arc::new(SlowQueries::new(threshold)))
-    }
-
-    /// Lets queries that run on this node share the trees of large documents.
-    #[must_use]
-    pub fn with_kept_trees(self, trees: Arc<dyn KeptTrees>) -> Self {
-        self.configured(|shared| shared.kept_trees = Some(trees))
-    }
-
-    pub(crate) fn kept_trees(&self) -> Option<&dyn KeptTrees> {
-        self.shared.kept_trees.as_deref()
-    }
-
     pub(crate) fn conflicts(&self) -> &RecentConflicts {
         &self.shared.conflicts
     }
@@ -197,27 +135,7 @@ impl Coordinator {
         &self.shared.remote_reads
     }
 
-    pub(crate) fn compiled_queries(&self) -> &QueryCache<CompiledQuery> {
-        &self.shared.compiled_queries
-    }
-
-    pub(crate) fn stylesheet_cache(&self) -> &StylesheetCache {
-        &self.shared.stylesheet_cache
-    }
-
-    pub(crate) fn query_mentions(&self) -> &QueryCache<Arc<Mentions>> {
-        &self.shared.query_mentions
-    }
-
-    pub(crate) fn outline_cache(&self) -> &OutlineCache {
-        &self.shared.outline_cache
-    }
-
-    pub(crate) fn key_surveys(&self) -> &KeySurveys {
-        &self.shared.key_surveys
-    }
-
-    pub(crate) fn validators(&self) -> &ValidatorCache {
+    pub fn validators(&self) -> &ValidatorCache {
         &self.shared.validators
     }
 
@@ -230,25 +148,11 @@ impl Coordinator {
         self.configured(|shared| shared.clock = Some(clock))
     }
 
-    pub(crate) fn wall_ms(&self) -> u64 {
+    pub fn wall_ms(&self) -> u64 {
         self.shared.clock.as_ref().map_or(0, |clock| clock.wall_ms())
     }
 
-    /// The plan of a fragment, from the cache that this coordinator shares with the replicas of its node.
-    pub fn fragment_plan(&self, text: &str) -> phoenixmldb_xdm::error::Result<Arc<FragmentPlan>> {
-        if let Some(plan) = self.shared.fragment_plans.get(text) {
-            return Ok(plan);
-        }
-        let plan = Arc::new(FragmentPlan::analyze(text)?);
-        self.shared.fragment_plans.put(text, &plan);
-        Ok(plan)
-    }
-
-    pub(crate) fn slow_queries(&self) -> &SlowQueries {
-        &self.shared.slow_queries
-    }
-
-    pub(crate) fn shape_statistics(&self) -> &Arc<ShapeStatistics> {
+    pub fn shape_statistics(&self) -> &Arc<ShapeStatistics> {
         &self.shared.shape_statistics
     }
 
@@ -259,7 +163,7 @@ impl Coordinator {
     }
 
     /// A clone for the same caller, who needs something else on the containers that are looked up.
-    pub(crate) fn needing(&self, needed: Permissions) -> Self {
+    pub fn needing(&self, needed: Permissions) -> Self {
         self.for_call(&self.call.needing(needed))
     }
 
@@ -298,11 +202,11 @@ impl Coordinator {
         self.meant_container
     }
 
-    pub(crate) fn with_given_timestamp(self, at: Option<u64>) -> Self {
+    pub fn with_given_timestamp(self, at: Option<u64>) -> Self {
         Self { given_timestamp: at.map(Timestamp), ..self }
     }
 
-    pub(crate) fn given_timestamp(&self) -> Option<Timestamp> {
+    pub fn given_timestamp(&self) -> Option<Timestamp> {
         self.given_timestamp
     }
 
@@ -343,7 +247,7 @@ impl Coordinator {
         &self.shared.router
     }
 
-    pub(crate) fn transport(&self) -> &Arc<dyn ShardTransport> {
+    pub fn transport(&self) -> &Arc<dyn ShardTransport> {
         &self.shared.transport
     }
 
@@ -353,11 +257,11 @@ impl Coordinator {
     }
 
     /// The transactions that clients opened on this node.
-    pub(crate) fn transactions(&self) -> &Arc<TransactionTable> {
+    pub fn transactions(&self) -> &Arc<TransactionTable> {
         &self.shared.transactions
     }
 
-    pub(crate) fn transaction_bytes_max(&self) -> u64 {
+    pub fn transaction_bytes_max(&self) -> u64 {
         self.shared.transaction_bytes_max
     }
 
@@ -376,20 +280,15 @@ impl Coordinator {
     }
 
     /// Waits for a place for the caller's query with this text. Error: it has waited for too much of `limit`.
-    pub(crate) async fn admit(&self, text: &str, limit: Duration) -> Result<Slot, CoordinatorError> {
+    pub async fn admit(&self, text: &str, limit: Duration) -> Result<Slot, CoordinatorError> {
         self.shared.queries.admit(self.user(), QueryShape::of(text).hash, limit).await
-    }
-
-    /// The queries that clients asked of this node.
-    pub(crate) fn running_queries(&self) -> &Arc<RunningQueries> {
-        &self.shared.running_queries
     }
 
     /// The container with this name. If the map of this node does not list the container, it may just have been created
     /// through another node, so a new map is fetched.
     ///
     /// Errors: the caller lacks a permission on it; or may do nothing with it, and then it does not exist for the caller.
-    pub(crate) async fn find_container(&self, name: &ContainerName) -> Result<MapContainer, CoordinatorError> {
+    pub async fn find_container(&self, name: &ContainerName) -> Result<MapContainer, CoordinatorError> {
         self.check_container(name)?;
         let map = self.shared.router.map()?;
         if let Ok(container) = self.usable_container(&map, name) {
@@ -436,7 +335,7 @@ impl Coordinator {
     }
 
     /// Checks what the request needs on a container, whether there is such a container or not.
-    pub(crate) fn check_container(&self, name: &ContainerName) -> Result<(), CoordinatorError> {
+    pub fn check_container(&self, name: &ContainerName) -> Result<(), CoordinatorError> {
         match self.call.sees(name.as_str())? {
             true => Ok(()),
             // As for a container that does not exist, the state of the cluster comes first.
@@ -448,7 +347,7 @@ impl Coordinator {
     }
 
     /// Checks that the caller may put and delete what these changes put and delete.
-    pub(crate) fn check_changes<'a>(
+    pub fn check_changes<'a>(
         &self,
         changes: impl IntoIterator<Item = (&'a DocumentKey, &'a Write)>,
     ) -> Result<(), CoordinatorError> {
@@ -507,7 +406,7 @@ impl Coordinator {
         work(container).await
     }
 
-    pub(crate) fn with_coverage(&self, coverage: Option<Arc<Coverage>>) -> Self {
+    pub fn with_coverage(&self, coverage: Option<Arc<Coverage>>) -> Self {
         Self { coverage, ..self.clone() }
     }
 
@@ -524,7 +423,7 @@ impl Coordinator {
     }
 
     /// The name of a container, or of the container that a directory belongs to, for error messages.
-    pub(crate) fn container_name(&self, id: ContainerId) -> String {
+    pub fn container_name(&self, id: ContainerId) -> String {
         let map = self.shared.router.map().ok();
         let id = id.base();
         let known = map.and_then(|map| Some(map.containers.iter().find(|c| c.id == id)?.name.to_string()));
@@ -563,7 +462,7 @@ impl Coordinator {
     }
 
     /// Asks a replica that may serve this kind of read: the leader, or any replica.
-    pub(crate) async fn ask_reader<T, F, Fut>(
+    pub async fn ask_reader<T, F, Fut>(
         &self,
         shard: ShardId,
         deadline: Instant,

@@ -8,17 +8,17 @@ use phoenixmldb_types::Metadata;
 use xxhash_rust::xxh3::Xxh3;
 
 #[derive(Clone)]
-pub(crate) struct Fingerprint(Xxh3);
+pub struct Fingerprint(Xxh3);
 
 impl Fingerprint {
     /// `operation` keeps the fingerprints of different kinds of request apart.
-    pub(crate) fn of(operation: &str) -> Self {
+    pub fn of(operation: &str) -> Self {
         let mut fingerprint = Self(Xxh3::new());
         fingerprint.field(operation);
         fingerprint
     }
 
-    pub(crate) fn field(&mut self, value: impl AsRef<[u8]>) -> &mut Self {
+    pub fn field(&mut self, value: impl AsRef<[u8]>) -> &mut Self {
         let value = value.as_ref();
         self.0.update(&(value.len() as u64).to_be_bytes());
         self.0.update(value);
@@ -29,11 +29,11 @@ impl Fingerprint {
         self.field([u8::from(value)])
     }
 
-    pub(crate) fn number(&mut self, value: Option<u64>) -> &mut Self {
+    pub fn number(&mut self, value: Option<u64>) -> &mut Self {
         self.flag(value.is_some()).field(value.unwrap_or(0).to_be_bytes())
     }
 
-    pub(crate) fn metadata(&mut self, metadata: Option<&Metadata>) -> &mut Self {
+    pub fn metadata(&mut self, metadata: Option<&Metadata>) -> &mut Self {
         self.number(metadata.map(|metadata| metadata.values().len() as u64));
         for (key, value) in metadata.into_iter().flat_map(Metadata::values) {
             self.field(key).field(value);
@@ -47,7 +47,7 @@ impl Fingerprint {
         self
     }
 
-    pub(crate) fn finish(&self) -> u64 {
+    pub fn finish(&self) -> u64 {
         self.0.digest()
     }
 }

@@ -11,7 +11,6 @@
 //! | where | what |
 //! |---|---|
 //! | `rules/` | sets the schemas and namespaces of a container, and validates its stored documents |
-//! | `query/` | queries, from their text to their results |
 //! | `transactions/` | transactions, from their beginning to their commit on several shards |
 //! | `documents/` | single documents: put, get, delete, list; containers |
 //! | `feed/` | the change feed of a container |
@@ -20,16 +19,14 @@
 //! | `backoff.rs` | the pauses between attempts after conflicts |
 //! | `shards/` | the way to a shard: which one, who leads, how often it is asked |
 //! | `crash_point.rs` | steps at which tests kill a node |
-//! | `control_plane.rs`, `query_cache.rs` | what is asked of the control plane; compiled queries |
+//! | `control_plane.rs` | what is asked of the control plane |
 //! | `restores.rs` | hides a container until its restore has finished |
-//! | `running_queries.rs`, `slow_queries.rs` | the queries that run on this node, and those that took long, for operators |
-//! | `shape_statistics.rs`, `query_shape.rs` | what queries have cost, by their text without its values |
-//! | `validator_threads.rs` | keeps validation off the threads of the runtime |
+//! | `engine.rs`, `validator_threads.rs` | keeps evaluation and validation off the threads of the runtime |
 //! | `fingerprint.rs` | distinguishes a retry from a different write with the same write id |
 //! | `limits.rs` | every bound with its reason |
 //!
-//! Two exceptions: `coordinator.rs` holds the table of open transactions, `transactions/table.rs`, and compiled queries,
-//! `query/compiled.rs`. Neither knows the coordinator.
+//! One exception: `coordinator.rs` holds the table of open transactions, `transactions/table.rs`, which does not know the
+//! coordinator. Queries are in the crate `phoenixmldb-query`, on top of this one.
 //!
 //! Every data node has a coordinator, so clients may ask any node. The coordinator sees other nodes only through
 //! [`ShardTransport`], the control plane only through [`ControlPlane`], and the cluster as the
@@ -39,31 +36,24 @@
 // Only crates of this workspace use this one. Comments are written where a name does not say enough.
 #![allow(missing_docs)]
 
-mod backoff;
-mod change;
+pub mod backoff;
+pub mod change;
 mod control_plane;
 mod coordinator;
 pub mod crash_point;
 pub mod documents;
+pub mod engine;
 mod feed;
-mod fingerprint;
+pub mod fingerprint;
 mod generation;
 pub mod limits;
 mod local_reads;
-mod query;
-mod query_cache;
-mod query_shape;
-mod restores;
+pub mod restores;
 mod rules;
-mod running_queries;
-mod shape_statistics;
-mod shards;
-mod slow_queries;
+pub mod shards;
 mod snapshot_pins;
 mod snapshots;
-mod spill_space;
-mod stylesheet_cache;
-mod transactions;
+pub mod transactions;
 mod validator_threads;
 mod value_directories;
 
@@ -79,19 +69,10 @@ pub use phoenixmldb_protocol::error::CoordinatorError;
 pub use phoenixmldb_protocol::shard_transport::ShardTransport;
 pub use phoenixmldb_protocol::transport::{Isolation, OpenTransaction, Read, ReadConsistency, TransportError};
 pub use phoenixmldb_shard::Committed;
-pub use query::batch::{ItemBatch, ItemRun};
-pub use query::bulk::job::BulkRequest;
-pub use query::bulk::run::{BulkLimits, BulkProgress, BulkState};
-pub use query::bulk::start::PreparedBulkUpdate;
-pub use query::describe::{DescribeRequest, DescribeView, Described};
-pub use query::hints::finding::Hint;
-pub use query::request::{Explanation, QueryRequest, ResultPart, Summary};
-pub use query::variables::Value;
 pub use rules::change::{CompiledRules, RulesChange};
 pub use rules::scan::{DocumentReport, ValidationPage};
 pub use shards::router::Router;
 pub use snapshot_pins::SnapshotPins;
-pub use spill_space::{SpillFile, SpillSpace};
 pub use transactions::active::BeginRequest;
 pub use transactions::at_leader::RetryTransfer;
 pub use transactions::attempt::Retry;

@@ -1,14 +1,5 @@
 //! Bounds of the coordinator, each with its unit and reason.
 
-/// How much earlier than this node a shard may notice a deadline, in milliseconds. Its error then counts as that deadline.
-pub const DEADLINE_SLACK_MS: u64 = 2;
-
-/// Rows of a CSV result that determine its header, in rows: all rows of a result within the default limit.
-pub const CSV_HEADER_ROWS_MAX: usize = 10_000;
-
-/// Memory for those rows, in bytes. They are held back until the header is known.
-pub const CSV_HEADER_BYTES_MAX: usize = 8 << 20;
-
 /// Maximum size of a batch once it is encoded, in bytes. Entities and attribute defaults can add megabytes to each
 /// document. Sixteen times the text of a batch leaves room for JSON numbers, which grow about eightfold.
 pub const BATCH_ENCODED_BYTES_MAX: usize = 256 << 20;
@@ -69,39 +60,6 @@ pub const QUICK_FAN_OUT_MAX: usize = 4_096;
 /// Longest query accepted, in bytes of text: it has to fit into one message, and every shard gets a copy.
 pub const QUERY_BYTES_MAX: usize = 1 << 20;
 
-/// Longest result when the caller names no bound, in items.
-pub const MAX_RESULTS_DEFAULT: u64 = 10_000;
-
-/// Pieces of a result that wait for a slow reader, in pieces, each of which may be a document at its bound. Beyond that
-/// the shards wait as well.
-pub const RESULT_PIECES_BUFFERED: usize = 2;
-
-/// Items in one piece of a result that this node has computed, in items: so many that a message costs little beside them.
-pub const RESULT_ITEMS_PER_PIECE: usize = 1_024;
-
-/// Text of the items in one such piece, in bytes: far below the longest message. A single item may be larger.
-pub const RESULT_PIECE_BYTES: usize = 128 << 10;
-
-/// How often a query looks whether it waits for its reader, in milliseconds. If it does, it gives its place to another.
-pub const SLOW_READER_POLL_MS: u64 = 250;
-
-/// Text that is kept of a running query for operators, in bytes: enough to recognise the query.
-pub const QUERY_TEXT_KEPT_BYTES: usize = 1_000;
-
-/// Queries ended by an operator that a node remembers, in queries: a call that is repeated after a lost answer gets the
-/// same one.
-pub const KILLED_QUERIES_MAX: usize = 1_000;
-
-/// How long another node is asked about its running queries, in milliseconds. Whoever looks for a slow query must not
-/// wait for a node that hangs.
-pub const QUERIES_ANSWER_MS_MAX: u64 = 2_000;
-
-/// Values of a query's external variables, in bytes of text: every shard gets a copy.
-pub const VARIABLES_BYTES_MAX: usize = 1 << 20;
-
-/// The same for an endpoint, in bytes: its largest request body in Base64, with room for the other parameters.
-pub const ENDPOINT_VARIABLES_BYTES_MAX: usize = 32 << 20;
-
 /// Containers whose documents are counted at the same time, in containers: each count asks all shards.
 pub const CONTAINERS_COUNTED_MAX: usize = 16;
 
@@ -161,36 +119,6 @@ pub const CONFLICT_PAUSE_MS_MIN: u64 = 4;
 /// is gone.
 pub const CONFLICT_PAUSE_MS_MAX: u64 = 250;
 
-/// Time from which a query is logged as slow, in milliseconds, unless an operator sets another: people notice a second.
-pub const SLOW_QUERY_MS_DEFAULT: u64 = 1_000;
-
-/// Time after which the log tells of the same slow shape again, in milliseconds: programs repeat a query many times a second.
-pub const SLOW_SHAPE_REPEATED_AFTER_MS: u64 = 60_000;
-
-/// Most slow shapes that the log tells of within that time, in shapes: more than anybody reads.
-pub const SLOW_SHAPES_MAX: usize = 100;
-
-/// Longest shape of a query in the log and in statistics, in bytes: enough to recognise it.
-pub const SHAPE_BYTES_MAX: usize = 1_000;
-
-/// The part of a query that determines its shape, in bytes: rejecting a query of any size has to be cheap.
-pub const SHAPE_SOURCE_BYTES_MAX: usize = 64 << 10;
-
-/// Shapes of which a node keeps statistics, in shapes: more than an application has, in about a megabyte.
-pub const STATISTICS_SHAPES_MAX: usize = 1_000;
-
-/// Documents whose conflicts a node counts, in documents: contention that matters is on a few.
-pub const CONTENDED_DOCUMENTS_MAX: usize = 100;
-
-/// Rows that a full table of statistics evicts at once, in percent: ranking them for each new row would be too slow.
-pub const STATISTICS_EVICTED_PERCENT: usize = 10;
-
-/// What an attempt adds to the usage of its row besides its time, in milliseconds: a rejected query takes no time.
-pub const STATISTICS_USAGE_PER_CALL_MS: u64 = 1;
-
-/// Shapes to which a transaction attributes its conflict, in shapes: only generated queries have more.
-pub const TRANSACTION_SHAPES_MAX: usize = 64;
-
 /// Blocks of an upload in one entry of the log, in bytes: other writes of the shard wait behind each.
 pub const UPLOAD_ENTRY_BYTES: usize = 2 << 20;
 
@@ -203,207 +131,9 @@ pub const BLOCKS_WAIT_MS_MAX: u64 = 10_000;
 /// Time for telling a shard that an upload has ended, in milliseconds. A shard that does not hear of it finds out by itself.
 pub const UPLOAD_CANCEL_MS_MAX: u64 = 5_000;
 
-/// Text of a document from which on its tree is kept for later queries on this node, in bytes: a smaller one is decoded in less time
-/// than it takes to ask for its version.
-pub const KEPT_TREE_BYTES_MIN: u64 = 64 << 10;
-
-/// Blocks that are asked for at a time when most may be left out, in blocks: their stand-ins take some hundred kilobytes.
-pub const OUTLINED_BLOCKS_PER_REQUEST_MAX: usize = 4_096;
-
-/// Memory for the compiled queries of a node, and as much for compiled fragments, in bytes: about a thousand typical queries.
-pub const QUERY_CACHE_BYTES: u64 = 32 << 20;
-
-/// Memory for the compiled stylesheets of a node, in bytes: room for several as large as those of DocBook.
-pub const STYLESHEET_CACHE_BYTES: u64 = 64 << 20;
-
-/// The expected size of a compiled stylesheet, in bytes, which decides how many evicted keys the cache remembers.
-pub const STYLESHEET_TYPICAL_BYTES: u64 = 64 << 10;
-
-/// Longest query that is cached, in bytes of text. Longer ones are generated by programs, and rarely come twice.
-pub const CACHED_QUERY_BYTES_MAX: usize = 128 << 10;
-
-/// Estimated memory of a compiled query for each byte of its text, in bytes: a token becomes a node of the plan.
-pub const COMPILED_PER_TEXT_BYTES: usize = 24;
-
-/// Lowest estimate for the memory of a compiled query, in bytes: a short text may import modules.
-pub const COMPILED_BYTES_MIN: usize = 32 << 10;
-
-/// Memory of a sorted result or of partial groups from which they are spilled or folded, in bytes: small enough for many
-/// queries at once, and large enough that a gigabyte makes only a few runs.
-pub const SORT_MEMORY_BYTES_MAX: u64 = 64 << 20;
-
-/// Partitions of spilled groups, of which a query holds one in memory at a time: enough for groups that are 256 times as
-/// large as that memory, and few enough that each still gets a large write.
-pub const GROUP_PARTITIONS_MAX: usize = 256;
-
-/// Memory of one request per byte of partial groups or sorted rows that it keeps in memory, in bytes: the engine needs several
-/// times their size to finish them, and other queries run beside it.
-pub const QUERY_MEMORY_PER_GROUP_BYTES: u64 = 16;
-
-/// Items in one record of a spilled run, in bytes: the merge holds a record and a read buffer of this size for each run.
-pub const SPILL_RECORD_BYTES: usize = 64 << 10;
-
-/// Smallest run that is spilled because the node is small or short of memory, in bytes: merging smaller ones would need
-/// more memory than it frees.
-pub const SPILL_RUN_BYTES_MIN: u64 = 4 << 20;
-
-/// Temporary files of all sorts on a node together, in bytes: more takes longer to sort than a query may run.
-pub const SPILLED_BYTES_MAX: u64 = 32 << 30;
-
-/// Part of the disk that sorts leave free, in percent: more than twice the reserve at which a node stops writing.
-pub const SPILL_FREE_PERCENT: u64 = 5;
-
-/// Least space that sorts leave free, in bytes: four times the smallest reserve of a node.
-pub const SPILL_FREE_BYTES_MIN: u64 = 128 << 20;
-
-/// Most space that sorts leave free, in bytes: four times the largest reserve of a node.
-pub const SPILL_FREE_BYTES_MAX: u64 = 4 << 30;
-
 /// Entries of automatic indexes in one transaction, in bytes. They do not count against its limit, and twice as much still
 /// fits into a log entry beside it. Further documents become candidates for every condition on those indexes.
 pub const TRANSACTION_AUTOMATIC_POSTING_BYTES_MAX: u64 = 6 << 20;
-
-/// Memory of one request for each byte of text that an operator holds, in bytes. A tree takes up to seven times its text, so the
-/// operators of several queries fit side by side.
-pub const MEMORY_PER_HELD_BYTES: u64 = 96;
-
-/// Memory of one request for each byte of text that is broadcast for one join, in bytes. That is more text than an operator
-/// holds, because all shards of a node share it.
-pub const MEMORY_PER_BROADCAST_BYTES: u64 = 24;
-
-/// Smallest document that is projected for the coordinator, in nodes: a smaller one would hardly shrink.
-pub const PROJECTED_NODES_MIN: u64 = 64;
-
-/// Largest document that is projected for the coordinator, in bytes of its text: a larger one is faster to query through
-/// the path summary of its cached tree.
-pub const PROJECTED_BYTES_MAX: u64 = 256 << 10;
-
-/// Released documents that are read again with one request to each shard, in documents: they arrive unprojected.
-pub const RELOADED_DOCUMENTS_MAX: usize = 256;
-
-/// Documents from `doc()` that a query keeps although it no longer refers to them, in bytes of their trees. A loop often
-/// asks for the same ones again.
-pub const PINNED_DOCUMENTS_BYTES_MAX: u64 = 512 << 20;
-
-/// Memory of one request for each byte of those documents, in bytes: the query needs most of it for other things.
-pub const MEMORY_PER_PINNED_BYTES: u64 = 8;
-
-/// Memory of one request for each byte of a document of which it also fetches the parts that other queries have needed, in
-/// bytes: even the whole tree is then likely to fit.
-pub const MEMORY_PER_SHARED_PARTS_BYTES: u64 = 4;
-
-/// Aggregates of one query for which its evaluation is suspended and replayed, in requests. Each replay repeats the
-/// evaluation so far, so later ones block their thread instead.
-pub const REPLAYS_MAX: usize = 4;
-
-/// Work that a replay may repeat, in steps of the evaluator: a fraction of a millisecond.
-pub const REPLAYED_STEPS_MAX: u64 = 10_000;
-
-/// How long `explain` waits for the estimates of the shards, in milliseconds. A plan without them is still of use.
-pub const ESTIMATE_MS_MAX: u64 = 2_000;
-
-/// Expected documents from which a plan says why they are read, in documents: a smaller container may have no columns.
-pub const EXPLAINED_DOCUMENTS_MIN: u64 = 5_000;
-
-/// Cost of a shard's work on columns from which a plan advises an index, in documents read: an index slows down every write, and
-/// saves too little below it.
-pub const ADVISED_COLUMN_COST_MIN: u64 = 128;
-
-/// Hints for one query, in hints: the first mistakes often cause the others.
-pub const HINTS_MAX: usize = 5;
-
-/// Longest query that gets hints, in bytes: longer ones are generated.
-pub const HINTED_QUERY_BYTES_MAX: usize = 64 << 10;
-
-/// Collections and documents of one query that hints cover, in sources: each needs a summary.
-pub const HINTED_SOURCES_MAX: usize = 4;
-
-/// Names that a hint lists, in names: they fit on a line.
-pub const HINTED_NAMES_MAX: usize = 8;
-
-/// Longest part of a query that a hint repeats, in bytes: it fits on a line too.
-pub const HINTED_EXPRESSION_BYTES_MAX: usize = 80;
-
-/// Deepest expression that hints cover, in levels: the analysis is recursive.
-pub const HINT_DEPTH_MAX: usize = 48;
-
-/// Work of the analysis of one query, in paths visited: it runs while the client waits.
-pub const HINT_STEPS_MAX: usize = 1_000_000;
-
-/// How long the summary of a result with items waits for hints, in milliseconds: a person hardly notices it.
-pub const HINT_WAIT_MS: u64 = 250;
-
-/// Time for summarizing a source for hints, and the wait after an error or an empty result, in milliseconds: nobody has asked for
-/// a scan of a large container.
-pub const OUTLINE_MS_MAX: u64 = 2_000;
-
-/// Sources that a node summarizes for hints at the same time, in sources: hints must not compete with queries.
-pub const OUTLINES_AT_ONCE_MAX: usize = 2;
-
-/// Size from which the outline of a source is cached, in documents: a few more documents rarely change it then.
-pub const CACHED_OUTLINE_DOCUMENTS_MIN: u64 = 200;
-
-/// Cost from which the outline of a smaller source is cached, in milliseconds: every query would be noticeably slower.
-pub const CACHED_OUTLINE_MS_MIN: u64 = 100;
-
-/// Shortest life of a cached outline, in milliseconds: that of a series of attempts at one query.
-pub const OUTLINE_LIFETIME_MS_MIN: u64 = 60_000;
-
-/// Life of a cached outline, as a multiple of its cost: renewing it takes a negligible share of the time.
-pub const OUTLINE_LIFETIME_FACTOR: u32 = 300;
-
-/// Memory of the cached outlines, in bytes: several with the most paths fit.
-pub const OUTLINE_CACHE_BYTES: u64 = 16 << 20;
-
-/// Expected size of an outline, in bytes: about a hundred paths.
-pub const OUTLINE_TYPICAL_BYTES: u64 = 16 << 10;
-
-/// Partial results of a group that are combined at once, in values: each combination costs as much as keeping several.
-pub const COMBINED_VALUES_MIN: usize = 4;
-
-/// Depth of a page from which each shard is first asked for only its share, in items: fewer cost less than a second request.
-pub const SHARED_PAGE_ITEMS_MIN: u64 = 256;
-
-/// What a shard is asked for beyond its expected share of a page, in standard deviations: by chance, a second request is
-/// practically never needed.
-pub const SHARED_PAGE_DEVIATION_FACTOR: u64 = 6;
-
-/// Documents of an update from which on its size is estimated before it is applied, in documents: eight times the sample,
-/// which then adds little work.
-pub const UPDATE_SAMPLED_DOCUMENTS_MIN: usize = 8 * UPDATE_SAMPLE_DOCUMENTS;
-
-/// Documents that are encoded for that estimate, in documents: a few hundredths of a second.
-pub const UPDATE_SAMPLE_DOCUMENTS: usize = 512;
-
-/// The largest documents of that sample, which count as empty, in documents: the margin for an unlucky sample.
-pub const UPDATE_SAMPLE_IGNORED_DOCUMENTS: usize = UPDATE_SAMPLE_DOCUMENTS / 8;
-
-/// Assumed size of a change with its index entries, as a multiple of the document's text. An update that fits even then
-/// needs no estimate.
-pub const UPDATE_GROWTH_FACTOR: u64 = 4;
-
-/// Largest batch of a bulk update when its caller names none, in documents: enough that the log entries of a commit cost
-/// little beside its documents, and few enough that they are locked only briefly.
-pub const BULK_BATCH_DOCUMENTS_DEFAULT: u32 = 1_000;
-
-/// Largest batch that a caller can ask for, in documents: a larger one is not faster, and meets more conflicts.
-pub const BULK_BATCH_DOCUMENTS_MAX: u32 = 10_000;
-
-/// Size to which the batches of a bulk update grow, in bytes: an eighth of a transaction, because the next documents may
-/// be larger than the last ones.
-pub const BULK_BATCH_BYTES: u64 = 8 << 20;
-
-/// The first batch of a bulk update, in documents: few enough to fit into memory even if they are large.
-pub const BULK_FIRST_BATCH_DOCUMENTS: usize = 16;
-
-/// Growth from one batch to the next, as a multiple: the fourth batch has the default size.
-pub const BULK_BATCH_GROWTH_FACTOR: usize = 4;
-
-/// Selected names that a bulk update writes to its temporary file at a time, in bytes: about ten batches.
-pub const BULK_NAMES_PAGE_BYTES: usize = 256 << 10;
-
-/// Longest time between two progress messages of a bulk update, in milliseconds: a person sees that it is alive.
-pub const BULK_PROGRESS_MS: u64 = 1_000;
 
 /// Shortest pause before the child of a split is asked again whether it is open, in milliseconds: about one log entry.
 pub(crate) const OPENING_POLL_MS: u64 = 4;
@@ -517,9 +247,6 @@ pub const CONTENTION_BYTES_MAX: u64 = 8 << 20;
 /// Expected size of one such entry, in bytes.
 pub const CONTENTION_ENTRY_BYTES: u64 = 1_024;
 
-/// Round trip from which indexed lookups run on the followers of this node, in milliseconds: more than such a query takes.
-pub const LOCAL_LOOKUP_DISTANCE_MS_MIN: u64 = 10;
-
 /// Age at which a commit renews the delegation of its write id, in milliseconds: the delegation then outlasts the hour for which the
 /// request may be repeated.
 pub const DELEGATION_AGE_MS_MAX: u64 = 10_000;
@@ -537,31 +264,9 @@ pub const PREFETCHED_BYTES_MAX: usize = 64 << 10;
 /// Prefetches that may turn out too large before a query stops prefetching, in documents: each is transferred twice.
 pub const DISCARDED_PREFETCHES_MAX: u32 = 16;
 
-/// Consecutive calls of a scout that name no new document, in calls. A scout that follows the links of its stand-in never ends.
-pub const SCOUT_REPEATS_MAX: u32 = 2_000;
-
-/// Reads without a local replica from which a query may get a scout, in reads: one is no sign of a loop.
-pub const SCOUTED_READS_MIN: u32 = 2;
-
-/// Time that those reads must have spent on the network, in milliseconds: more than a scout costs for a short query.
-pub const SCOUTED_WAIT_MS_MIN: u64 = 5;
-
-/// The query's time so far for each part of that wait, as a factor. The scout repeats the rest of its work.
-pub const SCOUTED_WAIT_PART_MAX: u32 = 4;
-
-/// Names in one folder of the container of modules that a query looks up singly, in names: a listing asks every shard.
-pub const MODULE_LOOKUPS_MAX: u64 = 3;
-
-/// Longest wait for that listing, in milliseconds: two round trips between continents.
-pub const MODULE_FOLDER_LISTING_MS_MAX: u64 = 500;
-
 /// Time for which a node that has kept a request waiting is asked last, in milliseconds: asking it last costs little, and
 /// asking it first costs a hedge. A replica that names it as the leader overrides this.
 pub const SILENCE_REMEMBERED_MS: u64 = 60_000;
-
-/// Documents of a container that a transaction may have changed for its queries to still run on the shards, in documents: each
-/// shard looks up all their names.
-pub const HIDDEN_DOCUMENTS_MAX: usize = 1_000;
 
 /// Entries after which a page of a build or a check of a value directory ends, in entries: enough to share the log entries of many
 /// shards, and few enough that applying them delays other writes by milliseconds. It also limits the documents of a page.
@@ -608,10 +313,6 @@ pub const LOOKUP_ENTRIES_MAX: u32 = 256;
 /// Hash ranges on which a serializable transaction is validated, in ranges. With more, it is validated on all shards.
 pub const VALIDATED_RANGES_MAX: usize = 1_024;
 
-/// Attempts of a stale read with the timestamp of only some shards, in attempts: one finds a directory, the next finds the
-/// documents, and the third reads them.
-pub const NARROW_STALE_ATTEMPTS_MAX: usize = 3;
-
 /// Time between the progress reports of a build, in milliseconds. Each sends all nodes a new cluster map.
 pub const BUILD_REPORT_MS: u64 = 5_000;
 
@@ -620,9 +321,6 @@ pub const BUILD_REPORTING_NODES_MAX: u64 = 4;
 
 /// Longest time between the reports of one node, in milliseconds: below the time for which a client waits for progress.
 pub const BUILD_REPORT_MS_MAX: u64 = 20_000;
-
-/// Size up to which a container is advised to be compact, in bytes: one shard then scans it faster than many can be asked.
-pub const COMPACT_ADVICE_BYTES_MAX: u64 = 4 << 20;
 
 /// Time for which a pin lasts without a renewal, in milliseconds: a backup outlives a failover of its node, and a dead one costs little.
 pub const PIN_LEASE_MS: u64 = 300_000;
@@ -640,8 +338,6 @@ pub const UNCONFIRMED_LOSS_MS: u64 = 30 * 60_000;
 /// Most pages of documents or versions that are searched for what a setting deletes, in pages: the operator is waiting.
 pub const LOSS_PAGES_MAX: usize = 100;
 
-/// How long a node may search a container for shard keys that are arrays or objects, in milliseconds: as long as the longest query.
-pub const KEY_SURVEY_MS_MAX: u64 = 600_000;
-
-/// Pause before such a search is repeated, in milliseconds. Each is a scan, and only an operator's correction changes its result.
-pub const KEY_SURVEY_PAUSE_MS: u64 = 60_000;
+/// Attempts of a stale read with the timestamp of only some shards, in attempts: one finds a directory, the next finds the
+/// documents, and the third reads them.
+pub const NARROW_STALE_ATTEMPTS_MAX: usize = 3;

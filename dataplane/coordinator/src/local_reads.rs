@@ -13,20 +13,20 @@ use tokio::time::Instant;
 
 impl Coordinator {
     /// The timestamp of a read that followers may serve. One that the client has chosen may precede a purge that they lack.
-    pub(crate) fn snapshot_of(&self, read: Read) -> Option<Timestamp> {
+    pub fn snapshot_of(&self, read: Read) -> Option<Timestamp> {
         if let (Read::At(at) | Read::Snapshot(at), None) = (read, self.given_timestamp()) { Some(at) } else { None }
     }
 
-    pub(crate) fn follows(&self, shard: ShardId) -> bool {
+    pub fn follows(&self, shard: ShardId) -> bool {
         self.router().leader(shard).as_ref() != Some(self.router().own()) && self.router().hosts(shard)
     }
 
-    pub(crate) fn own_node(&self) -> Option<MapNode> {
+    pub fn own_node(&self) -> Option<MapNode> {
         self.router().map().ok()?.node(self.router().own()).cloned()
     }
 
     /// Counts a round trip of a snapshot, and prepares the followers if it has made several.
-    pub(crate) fn record_remote_read(&self, at: Timestamp) {
+    pub fn record_remote_read(&self, at: Timestamp) {
         if !self.remote_reads().record(at) {
             return;
         }
@@ -53,7 +53,7 @@ impl Coordinator {
 
     /// As [`Self::ask_reader`], but the follower on this node answers if it is prepared, or becomes so first. `ask` is told how to
     /// read.
-    pub(crate) async fn ask_nearest<T, F, Fut>(
+    pub async fn ask_nearest<T, F, Fut>(
         &self,
         shard: ShardId,
         deadline: Instant,

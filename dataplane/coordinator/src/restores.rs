@@ -35,7 +35,7 @@ pub(crate) fn check_feed(container: &MapContainer, since: Timestamp) -> Result<(
 }
 
 /// Error: the read has a snapshot from before the container's restore finished.
-pub(crate) fn check_snapshot(container: &MapContainer, read: Read) -> Result<(), CoordinatorError> {
+pub fn check_snapshot(container: &MapContainer, read: Read) -> Result<(), CoordinatorError> {
     let Some(at) = read.timestamp() else { return Ok(()) };
     let Some(restored_at) = container.restored_at.filter(|restored_at| at < *restored_at) else { return Ok(()) };
     Err(CoordinatorError::Control {

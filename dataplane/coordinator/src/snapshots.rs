@@ -31,7 +31,7 @@ fn incomplete(map: &ShardMap, loss: &DataLoss, is_given: bool) -> CoordinatorErr
 
 impl Coordinator {
     /// `document` is the only one that is read, if there is one.
-    pub(crate) fn check_snapshot(
+    pub fn check_snapshot(
         &self,
         container: &MapContainer,
         read: Read,
@@ -58,14 +58,14 @@ impl Coordinator {
     }
 
     /// Error: a transaction that began at this timestamp may have read commits that have been lost since.
-    pub(crate) fn check_timeline(&self, read_ts: Timestamp) -> Result<(), CoordinatorError> {
+    pub fn check_timeline(&self, read_ts: Timestamp) -> Result<(), CoordinatorError> {
         let map = self.router().map()?;
         map.shards.loss_at(read_ts, None).map_or(Ok(()), |loss| Err(incomplete(&map.shards, loss, false)))
     }
 
     /// Reads one document at a given timestamp. Where the container's name is ambiguous then, the timestamp must begin or end a
     /// version of this very document, so it cannot have been meant for the other container.
-    pub(crate) async fn read_own_version<F, Fut>(
+    pub async fn read_own_version<F, Fut>(
         &self,
         container: &MapContainer,
         at: Timestamp,

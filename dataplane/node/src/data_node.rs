@@ -23,7 +23,7 @@ use crate::timestamps::Timestamps;
 use crate::transport::{ClockGroup, Forwarder, NodeTransport, Peers, ScrubPeers};
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
-use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router, SpillSpace, start_validator_threads};
+use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router, start_validator_threads};
 use phoenixmldb_proto::internal::forward_service_server::ForwardServiceServer;
 use phoenixmldb_proto::internal::seed_service_server::SeedServiceServer;
 use phoenixmldb_proto::local::DataServices;
@@ -36,6 +36,7 @@ use phoenixmldb_proto::v1::query_service_server::QueryServiceServer;
 use phoenixmldb_proto::v1::restore_service_server::RestoreServiceServer;
 use phoenixmldb_proto::v1::rule_service_server::RuleServiceServer;
 use phoenixmldb_proto::v1::transaction_service_server::TransactionServiceServer;
+use phoenixmldb_query::{QueryCoordinator, SpillSpace};
 use phoenixmldb_raft::host::{anonymous_bytes, memory_bytes, refresh_memory_bytes};
 use phoenixmldb_raft::{Fatal, Groups, StateFault, raise_priority};
 use phoenixmldb_runtime::governor::{self, Host};
@@ -83,7 +84,7 @@ type TaskStart = Box<dyn Fn(Arc<Replicas>) -> BoxFuture<'static, ()> + Send>;
 pub struct DataNode {
     groups: Arc<Groups>,
     restorer: Arc<ReplicaRestorer>,
-    coordinator: Coordinator,
+    coordinator: QueryCoordinator,
     replicas: Arc<Replicas>,
     timestamps: Timestamps,
     peers: Arc<Peers>,
@@ -113,7 +114,7 @@ struct ClientServices {
 
 /// The parts of a node beneath its services.
 pub struct Internals {
-    pub coordinator: Coordinator,
+    pub coordinator: QueryCoordinator,
     pub replicas: Arc<Replicas>,
     pub timestamps: Timestamps,
 }
@@ -184,9 +185,10 @@ impl DataNode {
         );
         let coordinator = Coordinator::new(Arc::new(Router::new(name, map)), transport, control)
             .with_clock(clock.clone())
-            .with_spill_directory(config.data.clone())
             .with_transaction_bytes_max(transaction_bytes_max.min(write_bytes_max()))
-            .with_buffered_bytes_max(buffered_bytes_max())
+            .with_buffered_bytes_max(buffered_bytes_max());
+        let coordinator = QueryCoordinator::new(coordinator)
+            .with_spill_directory(config.data.clone())
             .with_slow_queries_from(config.slow_query)
             .with_kept_trees(replicas.kept_trees());
         replicas.set_coordinator(coordinator.clone());
@@ -309,7 +311,7 @@ impl DataNode {
         routes.add_service(DeletionServiceServer::from_arc(deletions));
         routes.add_service(RuleServiceServer::from_arc(rules).max_decoding_message_size(MESSAGE_BYTES_MAX));
         let restore = RestoreRpc::new(
-            self.coordinator.clone(),
+            Coordinator::clone(&self.coordinator),
             self.replicas.clone(),
             self.restorer.clone(),
             self.counters.clone(),
@@ -338,7 +340,7 @@ impl DataNode {
     }
 
     fn client_services(&self) -> &ClientServices {
-        let coordinator = || self.coordinator.clone();
+        let coordinator = || Coordinator::clone(&self.coordinator);
         let counters = || self.counters.clone();
         let clock = || self.clock.clone();
         let forwarder = || Forwarder {
@@ -353,7 +355,7 @@ impl DataNode {
             deletions: Arc::new(DeletionRpc { coordinator: coordinator(), history_ms: self.replicas.history_ms() }),
             documents: Arc::new(DocumentRpc::new(coordinator(), clock(), counters())),
             indexes: Arc::new(IndexRpc::new(coordinator(), counters())),
-            queries: Arc::new(QueryRpc::new(coordinator(), self.query_limits, clock(), counters())),
+            queries: Arc::new(QueryRpc::new(self.coordinator.clone(), self.query_limits, clock(), counters())),
             rules: Arc::new(RuleRpc { coordinator: coordinator(), counters: counters() }),
             transactions: Arc::new(ForwardingRpc::new(self.transaction_rpc(), forwarder())),
         })

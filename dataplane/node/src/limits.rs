@@ -269,7 +269,7 @@ pub const GC_VERSIONS_READ_MAX: usize = 20_000;
 /// a thread.
 pub const GC_STEPS_MAX: usize = 8;
 
-pub use phoenixmldb_coordinator::limits::SLOW_QUERY_MS_DEFAULT;
+pub use phoenixmldb_query::limits::SLOW_QUERY_MS_DEFAULT;
 
 /// Blocks in one answer to another node, in bytes; the last one may go beyond it.
 pub const BLOCKS_ANSWER_BYTES: usize = 4 << 20;

@@ -5,6 +5,7 @@
 //! | [`sizing`] | how many threads and builders, and how large caches, a machine gets |
 //! | [`threads`], [`blocking`] | threads for CPU work; CPU work within a task, and panics |
 //! | [`admission`] | which queries run, and which wait |
+//! | [`query_shape`], [`shape_statistics`] | the text of a query without its values, and what such queries have cost |
 //! | [`governor`], [`memory_pool`] | keeps the process below its memory limit; memory that writes reserve in advance |
 //! | [`jobs`] | runs background jobs, and records how they fare |
 //! | [`limits`] | bounds with their reasons |
@@ -22,5 +23,7 @@ pub mod governor;
 pub mod jobs;
 pub mod limits;
 pub mod memory_pool;
+pub mod query_shape;
+pub mod shape_statistics;
 pub mod sizing;
 pub mod threads;

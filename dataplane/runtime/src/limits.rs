@@ -180,3 +180,21 @@ pub const EXPIRED_PER_CORE_AND_S: u32 = 500;
 
 /// The same for the smallest node, in documents per second.
 pub const EXPIRED_PER_S_MIN: u32 = 1_000;
+
+/// Longest shape of a query in the log and in statistics, in bytes: enough to recognise it.
+pub const SHAPE_BYTES_MAX: usize = 1_000;
+
+/// The part of a query that determines its shape, in bytes: rejecting a query of any size has to be cheap.
+pub const SHAPE_SOURCE_BYTES_MAX: usize = 64 << 10;
+
+/// Shapes of which a node keeps statistics, in shapes: more than an application has, in about a megabyte.
+pub const STATISTICS_SHAPES_MAX: usize = 1_000;
+
+/// Documents whose conflicts a node counts, in documents: contention that matters is on a few.
+pub const CONTENDED_DOCUMENTS_MAX: usize = 100;
+
+/// Rows that a full table of statistics evicts at once, in percent: ranking them for each new row would be too slow.
+pub const STATISTICS_EVICTED_PERCENT: usize = 10;
+
+/// What an attempt adds to the usage of its row besides its time, in milliseconds: a rejected query takes no time.
+pub const STATISTICS_USAGE_PER_CALL_MS: u64 = 1;

@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Whether a write of this document had better refer to the blocks that the shard has already.
-pub(crate) fn may_refer_to_blocks(document: &EncodedDocument) -> bool {
+pub fn may_refer_to_blocks(document: &EncodedDocument) -> bool {
     document.blocks.len() >= phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN
 }
 
@@ -47,7 +47,7 @@ impl Coordinator {
     }
 
     /// The first ones of the blocks, and at least one.
-    pub(crate) async fn ask_for_blocks(
+    pub async fn ask_for_blocks(
         &self,
         info: &DocumentInfo,
         request: &BlocksRequest,
@@ -73,7 +73,7 @@ impl Coordinator {
     }
 
     /// The document with all of its blocks.
-    pub(crate) async fn whole(
+    pub async fn whole(
         &self,
         info: &DocumentInfo,
         mut document: EncodedDocument,
@@ -92,7 +92,7 @@ impl Coordinator {
     }
 
     /// Adds the postings for the indexes of the container to unchanged content, which may lack blocks.
-    pub(crate) async fn with_fetched_postings(
+    pub async fn with_fetched_postings(
         &self,
         container: &MapContainer,
         info: &DocumentInfo,
@@ -127,11 +127,7 @@ impl Coordinator {
     }
 
     /// An intact block from a replica on another node. Error: what each of them has answered.
-    pub(crate) async fn block_of_another_copy(
-        &self,
-        shard: ShardId,
-        request: &BlocksRequest,
-    ) -> Result<Vec<u8>, String> {
+    pub async fn block_of_another_copy(&self, shard: ShardId, request: &BlocksRequest) -> Result<Vec<u8>, String> {
         let mut tried = Vec::new();
         for node in self.router().candidates(shard).into_iter().filter(|node| node.name != *self.router().own()) {
             let answer =

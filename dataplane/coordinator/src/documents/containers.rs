@@ -3,7 +3,7 @@
 
 use crate::coordinator::Coordinator;
 use crate::limits::{CONTAINERS_COUNTED_MAX, FAN_OUT_MAX, QUICK_FAN_OUT_MAX};
-use crate::shards::retry::{RequestKind, lost_quorum};
+use crate::shards::retry::lost_quorum;
 use crate::shards::splits::ask_successors;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::calls::{ComputeDigest, CountDocuments, CountUnindexed, GetRevision, MeasureContainer};

@@ -5,7 +5,7 @@ use phoenixmldb_protocol::transport::Read;
 use phoenixmldb_types::ShardId;
 use std::collections::BTreeSet;
 
-pub(crate) struct Coverage {
+pub struct Coverage {
     pub(super) read: Read,
     /// The shards whose resolved timestamps have gone into `read`.
     pub(super) covered: BTreeSet<ShardId>,

@@ -3,7 +3,6 @@
 use super::containers::check_renamable;
 use crate::coordinator::Coordinator;
 use crate::limits::FAN_OUT_MAX;
-use crate::shards::retry::RequestKind;
 use phoenixmldb_access::holders;
 use phoenixmldb_protocol::calls::CountDocuments;
 use phoenixmldb_protocol::error::CoordinatorError;

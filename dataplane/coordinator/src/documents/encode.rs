@@ -15,7 +15,7 @@ use phoenixmldb_xdm::ParseOptions;
 use phoenixmldb_xdm::json::is_json;
 
 /// Checks the size of a document's metadata. Error: [`CoordinatorError::TooLarge`].
-pub(crate) fn bounded_metadata(metadata: Metadata) -> Result<Metadata, CoordinatorError> {
+pub fn bounded_metadata(metadata: Metadata) -> Result<Metadata, CoordinatorError> {
     let bytes = metadata.bytes();
     if bytes > METADATA_BYTES_MAX {
         return Err(CoordinatorError::TooLarge { what: "the document's metadata", bytes, max: METADATA_BYTES_MAX });

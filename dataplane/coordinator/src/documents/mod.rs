@@ -31,34 +31,34 @@
 //! | `request` | what clients ask of documents, and what they get |
 
 pub(crate) mod batch;
-pub(crate) mod blocks;
+pub mod blocks;
 mod bounded_validator;
 mod bundles;
 pub(crate) mod containers;
-pub(crate) mod coverage;
+pub mod coverage;
 pub(crate) mod deletions;
 mod directory_repair;
-pub(crate) mod encode;
+pub mod encode;
 mod idempotency_keys;
 pub(crate) mod keyed;
 pub(crate) mod list;
 pub(crate) mod names;
 mod pin;
-pub(crate) mod prefetch;
-pub(crate) mod prefetcher;
+pub mod prefetch;
+pub mod prefetcher;
 pub(crate) mod put;
 pub(crate) mod read;
 pub(crate) mod read_batch;
-pub(crate) mod read_point;
-pub(crate) mod request;
+pub mod read_point;
+pub mod request;
 mod restore;
 mod retention;
 mod retention_losses;
-pub(crate) mod shard_key;
+pub mod shard_key;
 pub(crate) mod shard_pages;
-pub(crate) mod stale_attempts;
+pub mod stale_attempts;
 pub(crate) mod upload;
-pub(crate) mod validation;
+pub mod validation;
 pub(crate) mod versions;
 pub(crate) mod write;
 

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 impl Coordinator {
     /// The name of the document that a client means. Letters are composed, so that a name typed on two systems is one
     /// name. But the first releases stored some names as they were typed, and such a document keeps its name.
-    pub(crate) async fn meant_name(
+    pub async fn meant_name(
         &self,
         container: &MapContainer,
         text: &str,

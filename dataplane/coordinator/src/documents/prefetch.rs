@@ -16,16 +16,16 @@ use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
 #[derive(Clone, Copy)]
-pub(crate) struct ReadOptions {
-    pub(crate) read: Read,
-    pub(crate) content: ContentWanted,
-    pub(crate) deadline: Instant,
+pub struct ReadOptions {
+    pub read: Read,
+    pub content: ContentWanted,
+    pub deadline: Instant,
 }
 
 impl Prefetcher {
     /// Starts a read, after waiting until few enough are untaken. Returns whether the document is new to the prefetcher, or
     /// `None` once that is closed.
-    pub(crate) async fn request(
+    pub async fn request(
         &self,
         coordinator: &Coordinator,
         container: MapContainer,
@@ -60,7 +60,7 @@ impl Prefetcher {
     }
 
     /// As [`Coordinator::read_document`], which it calls unless the document has been prefetched with enough content.
-    pub(crate) async fn read(
+    pub async fn read(
         &self,
         coordinator: &Coordinator,
         document: DocumentRef<'_>,

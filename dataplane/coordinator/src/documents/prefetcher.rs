@@ -20,7 +20,7 @@ pub(super) struct Prefetch {
 }
 
 #[derive(Debug)]
-pub(crate) struct Prefetcher {
+pub struct Prefetcher {
     /// `None` for a document that has been read, so that a late request for it takes no slot.
     pub(super) documents: Mutex<HashMap<DocumentKey, Option<Prefetch>>>,
     pub(super) slots: Arc<Semaphore>,
@@ -43,7 +43,7 @@ impl Prefetcher {
         if documents.is_empty() { None } else { documents.insert(document.key(), None).flatten() }
     }
 
-    pub(crate) fn close(&self) {
+    pub fn close(&self) {
         self.slots.close();
         *self.documents.lock() = HashMap::new();
     }

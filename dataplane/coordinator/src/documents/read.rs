@@ -111,7 +111,7 @@ impl Coordinator {
     }
 
     /// Reads a document whose shard key the caller has given.
-    pub(crate) async fn read_by_key(
+    pub async fn read_by_key(
         &self,
         document: DocumentRef<'_>,
         shard_key: &str,
@@ -134,7 +134,7 @@ impl Coordinator {
     }
 
     /// Reads a document by its name.
-    pub(crate) async fn read_document(
+    pub async fn read_document(
         &self,
         document: DocumentRef<'_>,
         read: Read,

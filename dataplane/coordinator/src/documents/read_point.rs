@@ -23,15 +23,15 @@ use tokio::time::Instant;
 
 /// The timestamp of a request, and how it was chosen.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct ReadPoint {
-    pub(crate) read: Read,
+pub struct ReadPoint {
+    pub read: Read,
     /// For the answer. For a stale read: the lowest applied position and the longest silence of all shards.
-    pub(crate) served: Served,
+    pub served: Served,
 }
 
 impl Coordinator {
     /// A strong point: now, or at the given timestamp.
-    pub(crate) async fn strong_point(&self, at: Option<u64>, limit: Duration) -> Result<ReadPoint, CoordinatorError> {
+    pub async fn strong_point(&self, at: Option<u64>, limit: Duration) -> Result<ReadPoint, CoordinatorError> {
         let read_ts = match at {
             Some(at) => Timestamp(at),
             None => self.now(limit).await?,
@@ -72,7 +72,7 @@ impl Coordinator {
 
     /// Checks a timestamp that the client has given. A timestamp in the future is refused, because what it sees could
     /// still change, and so is a time of day that may select the state of another time.
-    pub(crate) async fn check_given_timestamp(
+    pub async fn check_given_timestamp(
         &self,
         at: u64,
         consistency: ReadConsistency,
@@ -96,7 +96,7 @@ impl Coordinator {
 
     /// A stale point: the newest timestamp that a replica of each shard has resolved, or the given timestamp. Also
     /// returns the shards without a replica within reach. Unless `allow_partial` is set, such a shard is an error.
-    pub(crate) async fn stale_point(
+    pub async fn stale_point(
         &self,
         shards: &[ShardId],
         at: Option<u64>,

@@ -115,13 +115,13 @@ pub struct ReadAnswer {
 
 /// A document in a container of the present map.
 #[derive(Clone, Copy)]
-pub(crate) struct DocumentRef<'a> {
-    pub(crate) container: &'a MapContainer,
-    pub(crate) name: &'a DocumentName,
+pub struct DocumentRef<'a> {
+    pub container: &'a MapContainer,
+    pub name: &'a DocumentName,
 }
 
 impl DocumentRef<'_> {
-    pub(crate) fn key(&self) -> DocumentKey {
+    pub fn key(&self) -> DocumentKey {
         DocumentKey { container: self.container.id, name: self.name.clone() }
     }
 
@@ -132,7 +132,7 @@ impl DocumentRef<'_> {
     }
 
     /// Container and name, as error messages have them.
-    pub(crate) fn names(&self) -> (String, String) {
+    pub fn names(&self) -> (String, String) {
         (self.container.name.to_string(), self.name.to_string())
     }
 }

@@ -14,7 +14,7 @@ use phoenixmldb_types::ShardId;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-pub(crate) struct StaleAttempts<'a> {
+pub struct StaleAttempts<'a> {
     coordinator: &'a Coordinator,
     at: Option<u64>,
     deadline: Instant,
@@ -23,12 +23,12 @@ pub(crate) struct StaleAttempts<'a> {
 }
 
 impl<'a> StaleAttempts<'a> {
-    pub(crate) const fn new(coordinator: &'a Coordinator, at: Option<u64>, deadline: Instant) -> Self {
+    pub const fn new(coordinator: &'a Coordinator, at: Option<u64>, deadline: Instant) -> Self {
         Self { coordinator, at, deadline, last: None, narrow_left: NARROW_STALE_ATTEMPTS_MAX }
     }
 
     /// For a read that cannot be repeated. Its only attempt covers all shards.
-    pub(crate) const fn once(coordinator: &'a Coordinator, at: Option<u64>, deadline: Instant) -> Self {
+    pub const fn once(coordinator: &'a Coordinator, at: Option<u64>, deadline: Instant) -> Self {
         Self { coordinator, at, deadline, last: None, narrow_left: 0 }
     }
 
@@ -48,7 +48,7 @@ impl<'a> StaleAttempts<'a> {
     }
 
     /// The coordinator and the timestamp of the next attempt. Repeat it if it fails and [`Coordinator::lacks_coverage`].
-    pub(crate) async fn next(&mut self) -> Result<(Coordinator, ReadPoint), CoordinatorError> {
+    pub async fn next(&mut self) -> Result<(Coordinator, ReadPoint), CoordinatorError> {
         let Self { coordinator, at, deadline, .. } = *self;
         if let Some(shards) = self.narrow_shards()
             && let Ok((point, _)) = coordinator.stale_point(&shards, at, deadline, false).await
@@ -66,7 +66,7 @@ impl<'a> StaleAttempts<'a> {
 
 impl Coordinator {
     /// Error: the read is part of an attempt whose timestamp does not cover all these shards.
-    pub(crate) fn check_coverage(&self, shards: &[ShardId], read: Read) -> Result<(), CoordinatorError> {
+    pub fn check_coverage(&self, shards: &[ShardId], read: Read) -> Result<(), CoordinatorError> {
         let Some(coverage) = self.coverage().filter(|coverage| coverage.read == read) else { return Ok(()) };
         coverage.wanted.lock().extend(shards);
         // A shard that is split while it is read may be followed by items that cannot be taken back.
@@ -83,7 +83,7 @@ impl Coordinator {
     }
 
     /// Whether the current attempt has wanted a shard that it does not cover.
-    pub(crate) fn lacks_coverage(&self) -> bool {
+    pub fn lacks_coverage(&self) -> bool {
         self.coverage().is_some_and(|coverage| !coverage.wanted.lock().is_subset(&coverage.covered))
     }
 }

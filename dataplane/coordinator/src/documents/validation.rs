@@ -18,13 +18,13 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 /// A document that may be stored.
-pub(crate) struct Admitted {
-    pub(crate) encoded: EncodedDocument,
-    pub(crate) warnings: Vec<Violation>,
+pub struct Admitted {
+    pub encoded: EncodedDocument,
+    pub warnings: Vec<Violation>,
 }
 
 /// The schemas of one container, compiled, for one request.
-pub(crate) struct Validation<'a> {
+pub struct Validation<'a> {
     container: &'a MapContainer,
     /// `None` without schemas, and for a restore.
     validator: Option<Arc<BoundedValidator>>,
@@ -47,13 +47,13 @@ pub(crate) fn located(document: DocumentRef<'_>, found: Vec<phoenixmldb_schema::
 }
 
 /// Collects the first warnings of a request that writes many documents.
-pub(crate) fn add_warnings(all: &mut Vec<Violation>, more: Vec<Violation>) {
+pub fn add_warnings(all: &mut Vec<Violation>, more: Vec<Violation>) {
     all.extend(more);
     all.truncate(WARNINGS_MAX);
 }
 
 impl Coordinator {
-    pub(crate) async fn validation<'a>(
+    pub async fn validation<'a>(
         &'a self,
         container: &'a MapContainer,
         deadline: Instant,
@@ -171,7 +171,7 @@ impl Validation<'_> {
     }
 
     /// Validates a single document and admits it in one step.
-    pub(crate) async fn check(
+    pub async fn check(
         &self,
         document: DocumentRef<'_>,
         encoded: EncodedDocument,

@@ -3,7 +3,6 @@
 use crate::coordinator::Coordinator;
 use crate::documents::list::page_size;
 use crate::limits::FAN_OUT_MAX;
-use crate::shards::retry::RequestKind;
 use crate::shards::splits::follow_splits;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{ReadConsistency, ShardVersions, ShardVersionsRequest, Version, VersionScope};
@@ -133,7 +132,6 @@ impl Coordinator {
     ) -> Result<VersionsPage, CoordinatorError> {
         let deadline = Instant::now() + limit;
         let count = page_size("limit", request.count)?;
-        let transport = self.transport();
         let list = |container: MapContainer| async move {
             let name = self.meant_name(&container, request.name, deadline).await?;
             let at = self.now(limit).await?.min(request.before.unwrap_or(Timestamp::MAX).prev());

@@ -4,11 +4,11 @@ use super::FeedEvent;
 use super::gather::Gathered;
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
+use crate::engine::run_engine;
 use crate::limits::{
     FAN_OUT_MAX, FEED_CONTENT_BYTES_MAX, FEED_FILTER_ERROR_BYTES_MAX, FEED_PAGE_BYTES, FEED_POLL_MS,
     FEED_SHORTENED_PAGE_BYTES, QUERY_BYTES_MAX,
 };
-use crate::query::evaluate::run_engine;
 use futures::StreamExt;
 use phoenixmldb_memory::ledger;
 use phoenixmldb_protocol::error::{CoordinatorError, engine_error};

@@ -9,8 +9,8 @@
 
 use crate::coordinator::Coordinator;
 use crate::documents::validation::invalid_schema;
+use crate::engine::run_engine;
 use crate::limits::FAN_OUT_MAX;
-use crate::query::evaluate::run_engine;
 use crate::rules::sources::{Sources, canonical_uri};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_schema::{Bundle, Check, Language, Roots, SchemaError};

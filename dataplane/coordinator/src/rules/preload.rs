@@ -2,8 +2,8 @@
 
 use crate::coordinator::Coordinator;
 use crate::documents::validation::invalid_schema;
+use crate::engine::run_engine;
 use crate::limits::{SCHEMA_PRELOAD_MS_MAX, SCHEMA_PRELOAD_PAUSE_MS_MAX};
-use crate::query::evaluate::run_engine;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_types::{Code, MapContainer, Schemas, boxed};
 use std::collections::BTreeSet;

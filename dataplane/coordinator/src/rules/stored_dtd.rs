@@ -4,7 +4,7 @@
 //! of DTDs are read, and only from the document's own container.
 
 use crate::coordinator::Coordinator;
-use crate::query::evaluate::run_engine;
+use crate::engine::run_engine;
 use crate::rules::sources::{Sources, canonical_uri};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::uris::document_uri;

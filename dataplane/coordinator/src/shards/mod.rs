@@ -12,4 +12,4 @@ pub(crate) mod remote_reads;
 pub(crate) mod retry;
 pub(crate) mod router;
 mod shared_probe;
-pub(crate) mod splits;
+pub mod splits;

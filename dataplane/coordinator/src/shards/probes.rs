@@ -8,7 +8,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use phoenixmldb_protocol::shard_transport::Prober;
 use phoenixmldb_protocol::transport::TransportError;
-use phoenixmldb_types::{MapNode, NodeName, ShardId, boxed};
+use phoenixmldb_types::{NodeName, ShardId, boxed};
 use std::collections::BTreeSet;
 use std::time::Duration;
 

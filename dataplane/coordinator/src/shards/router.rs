@@ -133,7 +133,7 @@ impl Router {
     }
 
     /// Whether this node has a replica of the shard.
-    pub(crate) fn hosts(&self, shard: ShardId) -> bool {
+    pub fn hosts(&self, shard: ShardId) -> bool {
         self.candidates(shard).iter().any(|node| node.name == *self.own())
     }
 
@@ -154,7 +154,7 @@ impl Router {
     }
 
     /// Whether the shards are the same, or one was split into the other.
-    pub(crate) fn are_related(&self, one: ShardId, other: ShardId) -> bool {
+    pub fn are_related(&self, one: ShardId, other: ShardId) -> bool {
         one == other || self.map().is_ok_and(|map| map.shards.are_related(one, other))
     }
 
@@ -172,7 +172,7 @@ impl Router {
     }
 
     /// The shards that can have documents of a container, or of its directories. All, if the map lacks it.
-    pub(crate) fn shards_of(&self, container: ContainerId) -> Result<Vec<ShardId>, CoordinatorError> {
+    pub fn shards_of(&self, container: ContainerId) -> Result<Vec<ShardId>, CoordinatorError> {
         self.shards_within(container, HashRange::ALL)
     }
 

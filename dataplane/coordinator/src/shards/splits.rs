@@ -28,7 +28,7 @@ where
 }
 
 /// Asks a shard or, if it has been split, each of its children.
-pub(crate) async fn ask_successors<T, Fut>(
+pub async fn ask_successors<T, Fut>(
     router: &Router,
     shard: ShardId,
     ask: impl Fn(ShardId) -> Fut,

@@ -28,7 +28,7 @@ pub struct BeginRequest {
 
 #[derive(Clone, Debug)]
 #[allow(clippy::large_enum_variant, reason = "every transaction begins as the larger variant")]
-pub(crate) enum TransactionState {
+pub enum TransactionState {
     Open(Buffer),
     /// The result, which is also the answer to a repeated commit.
     Ended(Result<Committed, CoordinatorError>),
@@ -42,48 +42,48 @@ struct WriteSummary {
 }
 
 #[derive(Debug)]
-pub(crate) struct ActiveTransaction {
-    pub(crate) handle: TxnHandle,
-    pub(crate) request: BeginRequest,
+pub struct ActiveTransaction {
+    pub handle: TxnHandle,
+    pub request: BeginRequest,
     /// The user who has begun it; `None`: a caller without a login.
-    pub(crate) owner: Option<String>,
+    pub owner: Option<String>,
     /// The write id under which the commit is recorded. Set before the client learns of the transaction.
-    pub(crate) stamp: OnceLock<SessionStamp>,
+    pub stamp: OnceLock<SessionStamp>,
     /// Where that write id is known to be delegated.
     pub(crate) delegation: Mutex<Option<Delegation>>,
-    pub(crate) prefetcher: Prefetcher,
+    pub prefetcher: Prefetcher,
     /// What the commit stores under the write id.
-    pub(crate) result: Mutex<Vec<u8>>,
-    pub(crate) begun: Instant,
+    pub result: Mutex<Vec<u8>>,
+    pub begun: Instant,
     pub(crate) containers: Containers,
     /// Set if it yields to reservations, or has some. The call that has the lock may take it.
     pub(crate) attempt: Mutex<Option<Attempt>>,
     /// Its commit ignores all reservations.
-    pub(crate) is_exempt: AtomicBool,
+    pub is_exempt: AtomicBool,
     /// How many queries of each shape it has run, for the statistics of a conflict.
-    pub(crate) calls_by_shape: Mutex<BTreeMap<u64, u64>>,
+    pub calls_by_shape: Mutex<BTreeMap<u64, u64>>,
     state: Arc<tokio::sync::Mutex<TransactionState>>,
     written: Mutex<WriteSummary>,
     /// The commit has begun.
     pub(crate) committing: AtomicBool,
     /// Wakes the task that removes the transaction from the table of open ones.
-    pub(crate) ended: Notify,
+    pub ended: Notify,
 }
 
 /// The lock on a transaction: while a call has it, other calls of the transaction wait.
 #[derive(Debug)]
-pub(crate) struct TransactionGuard {
-    pub(crate) transaction: Arc<ActiveTransaction>,
+pub struct TransactionGuard {
+    pub transaction: Arc<ActiveTransaction>,
     state: OwnedMutexGuard<TransactionState>,
 }
 
 impl TransactionGuard {
-    pub(crate) fn state(&self) -> &TransactionState {
+    pub fn state(&self) -> &TransactionState {
         &self.state
     }
 
     /// The buffer of an open transaction. Panics if the transaction has ended.
-    pub(crate) fn buffer(&mut self) -> &mut Buffer {
+    pub fn buffer(&mut self) -> &mut Buffer {
         match &mut *self.state {
             TransactionState::Open(buffer) => buffer,
             TransactionState::Ended(_) => unreachable!("the caller has checked that the transaction is open"),
@@ -100,7 +100,7 @@ impl TransactionGuard {
     }
 
     /// Ends the transaction. Its buffer is dropped; its handle and the result are remembered for a while.
-    pub(crate) fn end(&mut self, result: Result<Committed, CoordinatorError>) {
+    pub fn end(&mut self, result: Result<Committed, CoordinatorError>) {
         *self.state = TransactionState::Ended(result);
         self.transaction.prefetcher.close();
         self.transaction.ended.notify_one();
@@ -150,12 +150,12 @@ impl ActiveTransaction {
     }
 
     /// The timestamp of the transaction's snapshot.
-    pub(crate) fn read_ts(&self) -> Timestamp {
+    pub fn read_ts(&self) -> Timestamp {
         self.handle.0
     }
 
     /// Whether its reads are recorded for the commit. A transaction that cannot write takes effect at its snapshot.
-    pub(crate) fn validates_reads(&self) -> bool {
+    pub fn validates_reads(&self) -> bool {
         self.request.isolation == Isolation::Serializable && !self.request.read_only
     }
 
@@ -165,7 +165,7 @@ impl ActiveTransaction {
 
     /// Waits for the lock, whatever the state of the transaction. An open transaction whose timeout has passed ends
     /// here.
-    pub(crate) async fn lock(self: &Arc<Self>) -> TransactionGuard {
+    pub async fn lock(self: &Arc<Self>) -> TransactionGuard {
         let mut state = self.state.clone().lock_owned().await;
         if matches!(*state, TransactionState::Open(_)) && self.has_expired() {
             let (txn, timeout) = (self.handle, self.request.timeout);
@@ -175,7 +175,7 @@ impl ActiveTransaction {
     }
 
     /// Waits for the lock on an open transaction. Error: the transaction has ended.
-    pub(crate) async fn lock_open(self: &Arc<Self>) -> Result<TransactionGuard, CoordinatorError> {
+    pub async fn lock_open(self: &Arc<Self>) -> Result<TransactionGuard, CoordinatorError> {
         let guard = self.lock().await;
         match guard.state() {
             TransactionState::Open(_) => Ok(guard),
@@ -184,13 +184,13 @@ impl ActiveTransaction {
     }
 
     /// The lock, if no call has it now.
-    pub(crate) fn try_lock(self: &Arc<Self>) -> Option<TransactionGuard> {
+    pub fn try_lock(self: &Arc<Self>) -> Option<TransactionGuard> {
         let state = self.state.clone().try_lock_owned().ok()?;
         Some(TransactionGuard { transaction: self.clone(), state })
     }
 
     /// The transaction is open, or a call works on it.
-    pub(crate) fn is_open(&self) -> bool {
+    pub fn is_open(&self) -> bool {
         match self.state.try_lock() {
             Ok(state) => matches!(*state, TransactionState::Open(_)) && !self.has_expired(),
             Err(_) => true,
@@ -198,7 +198,7 @@ impl ActiveTransaction {
     }
 
     /// What others may know of the transaction.
-    pub(crate) fn describe(&self, node: &NodeName) -> OpenTransaction {
+    pub fn describe(&self, node: &NodeName) -> OpenTransaction {
         OpenTransaction {
             handle: self.handle,
             node: node.clone(),

@@ -18,23 +18,23 @@ use std::sync::Arc;
 
 /// What a serializable transaction has read.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Reads {
+pub struct Reads {
     /// Single documents, also those that do not exist.
-    pub(crate) documents: BTreeMap<DocumentKey, ContainerName>,
+    pub documents: BTreeMap<DocumentKey, ContainerName>,
     /// Containers of which a query has read all documents.
-    pub(crate) containers: BTreeSet<ContainerId>,
+    pub containers: BTreeSet<ContainerId>,
     /// Folders of which a query has read all documents.
     pub(crate) folders: BTreeSet<NameRange>,
     /// Fragments that have read only the documents that satisfy their conditions.
     pub(crate) selections: Vec<Arc<FragmentRequest>>,
     selections_bytes: usize,
     /// The hashes of all documents that could change one of those containers, folders or selections.
-    pub(crate) ranges: BTreeSet<HashRange>,
+    pub ranges: BTreeSet<HashRange>,
 }
 
 impl Reads {
     /// Once the selections are too large to send with the commit, further ones count as reads of their whole collections.
-    pub(crate) fn add_selection(&mut self, fragment: Arc<FragmentRequest>) {
+    pub fn add_selection(&mut self, fragment: Arc<FragmentRequest>) {
         let values = fragment.variables.iter().flat_map(|(_, values)| values);
         let bytes = size_of::<FragmentRequest>()
             + fragment.query.len()
@@ -46,7 +46,7 @@ impl Reads {
         self.selections.push(fragment);
     }
 
-    pub(crate) fn add_ranges(&mut self, ranges: impl IntoIterator<Item = HashRange>) {
+    pub fn add_ranges(&mut self, ranges: impl IntoIterator<Item = HashRange>) {
         self.ranges.extend(ranges);
         if self.ranges.len() > VALIDATED_RANGES_MAX || self.ranges.contains(&HashRange::ALL) {
             self.ranges = BTreeSet::from([HashRange::ALL]);
@@ -54,12 +54,12 @@ impl Reads {
     }
 
     /// Notes that a query has read a folder on all its shards, or the whole container if `folder` is empty.
-    pub(crate) fn add_whole(&mut self, container: &MapContainer, folder: &str) {
+    pub fn add_whole(&mut self, container: &MapContainer, folder: &str) {
         self.add_collection(container.id, folder);
         self.add_ranges([container.partitioner().range()]);
     }
 
-    pub(crate) fn append(&mut self, other: Self) {
+    pub fn append(&mut self, other: Self) {
         self.add_ranges(other.ranges);
         // Unlike `extend`, `append` would take time for all earlier reads.
         self.documents.extend(other.documents);
@@ -69,7 +69,7 @@ impl Reads {
     }
 
     /// Notes that a folder was read, or the whole container if `folder` is empty. The caller adds the ranges.
-    pub(crate) fn add_collection(&mut self, container: ContainerId, folder: &str) {
+    pub fn add_collection(&mut self, container: ContainerId, folder: &str) {
         if folder.is_empty() {
             self.containers.insert(container);
         } else {
@@ -79,16 +79,16 @@ impl Reads {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Buffer {
+pub struct Buffer {
     /// Shared with queries that run on these changes. A write while one of them still has it copies all of them.
-    pub(crate) writes: Arc<Writes>,
+    pub writes: Arc<Writes>,
     index: Arc<WriteIndex>,
     /// The first document written. Its shard will keep the transaction's record.
     pub(crate) first_written: Option<DocumentKey>,
-    pub(crate) reads: Reads,
+    pub reads: Reads,
     /// The documents that were read for update. The commit validates them under any isolation.
     pub(crate) locked: Reads,
-    pub(crate) calls: Calls,
+    pub calls: Calls,
     /// The memory of `writes`, reserved as long as a copy of this buffer exists.
     memory: Arc<MemoryReservation>,
     /// Entries of automatic indexes in the changes so far, in bytes. They do not count against the transaction's limit.
@@ -113,7 +113,7 @@ impl Buffer {
     }
 
     /// The index of the writes so far, for a query.
-    pub(crate) fn write_index(&mut self) -> Arc<WriteIndex> {
+    pub fn write_index(&mut self) -> Arc<WriteIndex> {
         if self.index.is_behind() {
             Arc::make_mut(&mut self.index).catch_up(&self.writes);
         }
@@ -121,7 +121,7 @@ impl Buffer {
     }
 
     /// The size of all changes.
-    pub(crate) fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         self.memory.bytes()
     }
 

@@ -26,13 +26,13 @@ struct ClientCalls {
 
 /// The calls of a transaction by client. One client may hand a transaction on to another.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Calls(BTreeMap<SessionId, ClientCalls>);
+pub struct Calls(BTreeMap<SessionId, ClientCalls>);
 
 impl Calls {
     /// Whether an earlier copy of the call was done. Always false for a call without a number.
     ///
     /// Errors: the client already has the answer of this call, so this is a late copy; or a different call had the number.
-    pub(crate) fn is_done(&mut self, stamp: Option<SessionStamp>) -> Result<bool, CoordinatorError> {
+    pub fn is_done(&mut self, stamp: Option<SessionStamp>) -> Result<bool, CoordinatorError> {
         let Some(stamp) = stamp else { return Ok(false) };
         let SessionStamp { session, sequence, acknowledged_below, .. } = stamp;
         let calls = self.0.entry(session).or_default();
@@ -49,7 +49,7 @@ impl Calls {
         }
     }
 
-    pub(crate) fn mark_done(&mut self, stamp: Option<SessionStamp>) {
+    pub fn mark_done(&mut self, stamp: Option<SessionStamp>) {
         if let Some(stamp) = stamp {
             self.0.entry(stamp.session).or_default().done.insert(stamp.sequence, stamp.fingerprint);
         }

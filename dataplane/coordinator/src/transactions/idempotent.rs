@@ -207,11 +207,7 @@ impl Coordinator {
         .await
     }
 
-    pub(crate) async fn recall(
-        &self,
-        stamp: SessionStamp,
-        deadline: Instant,
-    ) -> Result<Option<Committed>, CoordinatorError> {
+    pub async fn recall(&self, stamp: SessionStamp, deadline: Instant) -> Result<Option<Committed>, CoordinatorError> {
         self.recall_from(&mut None, stamp, deadline).await
     }
 

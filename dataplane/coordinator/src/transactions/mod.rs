@@ -31,10 +31,10 @@
 //! changes are only in the memory of this node. What a serializable transaction has read is remembered and checked at
 //! the commit.
 
-pub(crate) mod active;
+pub mod active;
 pub(crate) mod at_leader;
 pub(crate) mod attempt;
-pub(crate) mod buffer;
+pub mod buffer;
 pub(crate) mod calls;
 pub(crate) mod commit;
 pub(crate) mod containers;
@@ -46,5 +46,5 @@ pub(crate) mod steps;
 pub(crate) mod table;
 pub(crate) mod two_phase;
 pub(crate) mod validation;
-pub(crate) mod work;
-pub(crate) mod write_index;
+pub mod work;
+pub mod write_index;

@@ -1,7 +1,6 @@
 //! Single steps of a transaction on one shard. Every step may be repeated.
 
 use crate::coordinator::Coordinator;
-use crate::shards::retry::RequestKind;
 use crate::shards::splits::follow_splits;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::txn::{TxnCommand, TxnStatus};

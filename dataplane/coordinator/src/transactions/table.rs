@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 #[derive(Debug)]
-pub(crate) struct TransactionTable {
+pub struct TransactionTable {
     entries: Mutex<Entries>,
     /// Memory for the buffered changes of all transactions.
     memory: Arc<MemoryPool>,
@@ -114,7 +114,7 @@ impl TransactionTable {
         !self.unfinished.is_closed()
     }
 
-    pub(crate) fn is_closed(&self) -> bool {
+    pub fn is_closed(&self) -> bool {
         self.entries.lock().is_closed
     }
 

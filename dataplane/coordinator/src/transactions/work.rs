@@ -51,11 +51,7 @@ impl MetadataRequest<'_> {
 }
 
 /// Checks a version precondition. `actual` is the version that the transaction sees; `None` if it sees no document.
-pub(crate) fn check_version(
-    document: DocumentRef<'_>,
-    expected: u64,
-    actual: Option<u64>,
-) -> Result<(), CoordinatorError> {
+pub fn check_version(document: DocumentRef<'_>, expected: u64, actual: Option<u64>) -> Result<(), CoordinatorError> {
     // Version 0 asks for no document. A document that the transaction has written itself exists, and has version 0.
     if actual == Some(expected).filter(|version| *version != 0) {
         return Ok(());
@@ -148,7 +144,7 @@ impl Coordinator {
 
     /// The container with this name, for a request that may be part of a transaction. Error:
     /// [`CoordinatorError::ContainerDropped`] if the name stood for another container earlier in the transaction.
-    pub(crate) async fn find_container_in(
+    pub async fn find_container_in(
         &self,
         transaction: Option<&ActiveTransaction>,
         name: &ContainerName,
@@ -163,7 +159,7 @@ impl Coordinator {
 
     /// A transaction of this node that is open, or has ended lately. To others than the caller who has begun it, it does
     /// not exist.
-    pub(crate) fn active_transaction(&self, handle: TxnHandle) -> Result<Arc<ActiveTransaction>, CoordinatorError> {
+    pub fn active_transaction(&self, handle: TxnHandle) -> Result<Arc<ActiveTransaction>, CoordinatorError> {
         self.transaction_or(handle, None)
     }
 
@@ -231,7 +227,7 @@ impl Coordinator {
     }
 
     /// The metadata that a document keeps when a transaction has put it without metadata.
-    pub(crate) async fn stored_metadata(
+    pub async fn stored_metadata(
         &self,
         document: DocumentRef<'_>,
         read: Read,
@@ -243,7 +239,7 @@ impl Coordinator {
 
     /// The facts about a document that the transaction has written. Its version is 0, because it has none before the
     /// commit.
-    pub(crate) fn uncommitted_info(
+    pub fn uncommitted_info(
         &self,
         document: DocumentRef<'_>,
         written: &EncodedDocument,
@@ -476,7 +472,7 @@ impl Coordinator {
     }
 
     /// Adds changes to the buffer of a transaction, all or none. Error: the buffer would be too large.
-    pub(crate) fn buffer_writes(
+    pub fn buffer_writes(
         &self,
         guard: &mut TransactionGuard,
         mut changes: Vec<(DocumentKey, Write)>,

@@ -37,7 +37,7 @@ type Entry = (ContainerId, Term, Option<DocumentName>);
 type Search = Vec<Range<Term>>;
 
 #[derive(Clone, Debug)]
-pub(crate) struct WriteIndex {
+pub struct WriteIndex {
     entries: BTreeSet<Entry>,
     /// The puts without entries, which every search finds.
     unindexed: BTreeSet<DocumentKey>,
@@ -67,7 +67,7 @@ fn within<'k>(
 }
 
 /// The changed documents of a folder in name order, or those of the whole container if `folder` is empty.
-pub(crate) fn written_names<'w>(
+pub fn written_names<'w>(
     writes: &'w Writes,
     container: ContainerId,
     folder: &str,
@@ -88,13 +88,13 @@ fn entry_bytes((_, term, name): &Entry) -> u64 {
 }
 
 impl WriteIndex {
-    pub(crate) fn new(pool: &Arc<MemoryPool>) -> Self {
+    pub fn new(pool: &Arc<MemoryPool>) -> Self {
         let (entries, unindexed, versions) = Default::default();
         Self { entries, unindexed, versions, memory: Arc::new(pool.reservation()) }
     }
 
     /// Notes that a document is written. `before` is the transaction's earlier change of it.
-    pub(crate) fn replace(&mut self, key: &DocumentKey, before: Option<&Change>, now: &Change) {
+    pub fn replace(&mut self, key: &DocumentKey, before: Option<&Change>, now: &Change) {
         if let (false, Some(Change::Put(document))) = (self.unindexed.remove(key), before) {
             let removed = entries_of(key, document).filter_map(|entry| self.entries.take(&entry));
             let bytes: u64 = removed.map(|entry| entry_bytes(&entry)).sum();
@@ -127,7 +127,7 @@ impl WriteIndex {
 
     /// Names in a folder that include those of all puts which meet the conditions, and have one of the shard key `hashes` if
     /// those are given. `None` if nothing narrows them.
-    pub(crate) fn candidates(
+    pub fn candidates(
         &self,
         container: &MapContainer,
         folder: &str,

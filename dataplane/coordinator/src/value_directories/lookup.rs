@@ -15,19 +15,19 @@ use std::collections::BTreeSet;
 use tokio::time::Instant;
 
 /// What a value directory has answered.
-pub(crate) struct Located {
+pub struct Located {
     /// The name of its index.
-    pub(crate) index: String,
+    pub index: String,
     /// The hashes of all documents that can meet the conditions.
-    pub(crate) hashes: BTreeSet<u64>,
+    pub hashes: BTreeSet<u64>,
     /// The shards that were asked for them.
-    pub(crate) asked: BTreeSet<ShardId>,
+    pub asked: BTreeSet<ShardId>,
 }
 
 impl Coordinator {
     /// `None` if no directory helps, and the fragment has to ask all `shards` of its container.
     #[boxed]
-    pub(crate) async fn locate_values<'a>(
+    pub async fn locate_values<'a>(
         &'a self,
         container: &'a MapContainer,
         conditions: &'a [Condition],

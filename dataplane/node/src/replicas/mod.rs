@@ -74,10 +74,10 @@ use failback::Failback;
 use in_flight::InFlight;
 use index_builds::IndexBuilds;
 use parking_lot::Mutex;
-use phoenixmldb_coordinator::Coordinator;
 use phoenixmldb_executor::{Executor, FeedWindows, StateChanges};
 use phoenixmldb_protocol::kept_trees::KeptTrees;
 use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup, blocking};
 use phoenixmldb_runtime::jobs::Jobs;
 use phoenixmldb_runtime::sizing::Sizing;
@@ -145,7 +145,7 @@ pub struct Replicas {
     /// Gives out timestamps while this node leads the clock group, and the term in which it does.
     allocator: tokio::sync::Mutex<Option<(u64, TimestampAllocator)>>,
     /// Reaches other shards: the record of a transaction whose lock is here may be there.
-    coordinator: OnceLock<Arc<Coordinator>>,
+    coordinator: OnceLock<Arc<QueryCoordinator>>,
     maintenance: MaintenanceProgress,
     index_builds: IndexBuilds,
     scrub: ScrubState,
@@ -242,13 +242,13 @@ impl Replicas {
     }
 
     /// Sets the coordinator through which other shards are reached. Call it once, before the node serves requests.
-    pub fn set_coordinator(&self, coordinator: Coordinator) {
+    pub fn set_coordinator(&self, coordinator: QueryCoordinator) {
         // A second call would set the same coordinator.
         drop(self.coordinator.set(Arc::new(coordinator)));
     }
 
     /// The coordinator through which other shards are reached. Error: the node is starting.
-    pub(crate) fn coordinator(&self) -> Result<&Coordinator, TransportError> {
+    pub(crate) fn coordinator(&self) -> Result<&QueryCoordinator, TransportError> {
         self.coordinator
             .get()
             .map(Arc::as_ref)

@@ -3,11 +3,11 @@
 use super::context::RequestContext;
 use super::query_limits::QueryLimits;
 use super::wire::invalid;
-use phoenixmldb_coordinator::{Coordinator, DescribeRequest, DescribeView, Described};
 use phoenixmldb_proto::v1::{
     DescribeContainerRequest, DescribeContainerResponse, DescriptionView, HistogramBucket, PathDescription, ValueCount,
     ValueRange,
 };
+use phoenixmldb_query::{DescribeRequest, DescribeView, Described, QueryCoordinator};
 use phoenixmldb_structure::{self as structure, Bucket};
 use tonic::{Request, Response, Status};
 
@@ -59,7 +59,7 @@ fn path_to_wire(path: structure::PathDescription) -> PathDescription {
 }
 
 pub(super) async fn describe(
-    coordinator: &Coordinator,
+    coordinator: &QueryCoordinator,
     limits: QueryLimits,
     now_ms: u64,
     request: Request<DescribeContainerRequest>,
@@ -72,7 +72,8 @@ pub(super) async fn describe(
         DescriptionView::Auto => DescribeView::Auto,
     };
     let asked = DescribeRequest { container, prefix, path, view, peer_address: &context.client_address(), now_ms };
-    let described = context.coordinator.describe(asked, limits.time_for(context.timeout)).await;
+    let described =
+        coordinator.with(context.coordinator.clone()).describe(asked, limits.time_for(context.timeout)).await;
     let (Described { description, is_by_name, paths }, at) = described.map_err(|error| limits.status(error))?;
     Ok(Response::new(DescribeContainerResponse {
         container: container.clone(),

@@ -14,6 +14,7 @@ use crate::limits::EARLY_COMMIT_SUMMARY_BYTES_MAX;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_access::{Call, Caller, EndpointCall, Need, Permissions, need};
+use phoenixmldb_coordinator::Coordinator;
 use phoenixmldb_coordinator::RetryTransfer;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::deadline::limit_of;
@@ -93,7 +94,7 @@ impl ForwardedRpc {
 
     /// The context of the client's request, as if it had passed this node's gate.
     fn context(&self, forwarded: &ForwardedRequest) -> Result<RequestContext, Status> {
-        let coordinator = self.local.coordinator.for_call(&self.admit(forwarded)?);
+        let coordinator = Coordinator::for_call(&self.local.coordinator, &self.admit(forwarded)?);
         let timeout = (!forwarded.timeout.is_empty()).then(|| limit_of(&forwarded.timeout));
         let client = forwarded.client_address.parse().ok();
         Ok(RequestContext { coordinator, timeout, client, endpoint: None, invocation: None })

@@ -137,7 +137,7 @@ impl ForwardingRpc {
         Self { local, forwarder }
     }
 
-    pub(super) const fn coordinator(&self) -> &Coordinator {
+    pub(super) fn coordinator(&self) -> &Coordinator {
         &self.local.coordinator
     }
 

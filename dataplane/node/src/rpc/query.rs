@@ -10,11 +10,7 @@ use crate::error::status;
 use crate::metrics::counters::{Method, NodeCounters};
 use futures::{Stream, StreamExt};
 use phoenixmldb_access::Call;
-use phoenixmldb_coordinator::limits::{ENDPOINT_VARIABLES_BYTES_MAX, VARIABLES_BYTES_MAX};
-use phoenixmldb_coordinator::{
-    BulkLimits, BulkProgress, BulkRequest, BulkState, Coordinator, CoordinatorError, Hint, QueryRequest, ResultPart,
-    Summary, Value,
-};
+use phoenixmldb_coordinator::CoordinatorError;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::query_service_server::QueryService;
@@ -28,6 +24,10 @@ use phoenixmldb_proto::v1::{
 use phoenixmldb_proto::violations;
 use phoenixmldb_protocol::items::Style;
 use phoenixmldb_protocol::query_info::{QueryId, QueryInfo};
+use phoenixmldb_query::limits::{ENDPOINT_VARIABLES_BYTES_MAX, VARIABLES_BYTES_MAX};
+use phoenixmldb_query::{
+    BulkLimits, BulkProgress, BulkRequest, BulkState, Hint, QueryCoordinator, QueryRequest, ResultPart, Summary, Value,
+};
 use phoenixmldb_types::Code;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_xdm::types::Occurrence;
@@ -42,7 +42,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 pub struct QueryRpc {
-    coordinator: Coordinator,
+    coordinator: QueryCoordinator,
     limits: QueryLimits,
     clock: Arc<dyn Clock>,
     counters: Arc<NodeCounters>,
@@ -52,7 +52,7 @@ impl QueryRpc {
     /// `clock` is used for `fn:current-dateTime()`, and tells how old a stale result is.
     #[must_use]
     pub fn new(
-        coordinator: Coordinator,
+        coordinator: QueryCoordinator,
         limits: QueryLimits,
         clock: Arc<dyn Clock>,
         counters: Arc<NodeCounters>,
@@ -71,7 +71,8 @@ impl QueryRpc {
         let ExecuteRequest { query, variables, options, accepts_packed: is_packed, profile } = request.into_inner();
         let query = query_from_wire(query, variables, options, invocation, self.clock.wall_ms())?;
         let query = limits.apply(QueryRequest { peer_address, endpoint, profile, ..query });
-        let parts = coordinator.query(query, limit).await.map_err(|error| limits.status(error))?;
+        let parts =
+            self.coordinator.with(coordinator).query(query, limit).await.map_err(|error| limits.status(error))?;
         let (counters, clock) = (self.counters.clone(), self.clock.clone());
         let messages = ReceiverStream::new(parts).map(move |part| match part {
             Ok(part) => {
@@ -331,7 +332,7 @@ impl QueryService for QueryRpc {
             let coordinator = for_caller(&self.coordinator, &request)?;
             let request = request.into_inner();
             let query = self.request(request.query, request.variables, request.options)?;
-            let explained = coordinator.explain(query).await.map_err(status)?;
+            let explained = self.coordinator.with(coordinator).explain(query).await.map_err(status)?;
             Ok(Response::new(ExplainResponse { plan: explained.plan, updating: explained.is_updating }))
         };
         self.counters.observe(Method::Explain, explained).await
@@ -341,7 +342,12 @@ impl QueryService for QueryRpc {
         let compiled = async {
             let coordinator = for_caller(&self.coordinator, &request)?;
             let limit = limit(&request);
-            let interface = coordinator.compile_module(request.into_inner().module, limit).await.map_err(status)?;
+            let interface = self
+                .coordinator
+                .with(coordinator)
+                .compile_module(request.into_inner().module, limit)
+                .await
+                .map_err(status)?;
             Ok(Response::new(interface_to_wire(interface)))
         };
         self.counters.observe(Method::Explain, compiled).await
@@ -398,7 +404,8 @@ impl QueryService for QueryRpc {
             let limit = self.limits.time_for(timeout);
             let update = bulk_request_from_wire(request.into_inner().update, self.clock.wall_ms())?;
             coordinator.call().note_query(&update.query.text);
-            let prepared = coordinator.prepare_bulk_update(update, limit).await.map_err(status)?;
+            let prepared =
+                self.coordinator.with(coordinator).prepare_bulk_update(update, limit).await.map_err(status)?;
             let container = prepared.container.to_string();
             Ok(Response::new(PrepareBulkUpdateResponse { token: prepared.token, container }))
         };
@@ -420,7 +427,12 @@ impl QueryService for QueryRpc {
             let mut update = bulk_request_from_wire(update, self.clock.wall_ms())?;
             update.query.peer_address = context.client_address();
             context.coordinator.call().note_query(&update.query.text);
-            let messages = context.coordinator.run_bulk_update(update, token, limits).await.map_err(status)?;
+            let messages = self
+                .coordinator
+                .with(context.coordinator)
+                .run_bulk_update(update, token, limits)
+                .await
+                .map_err(status)?;
             let messages = ReceiverStream::new(messages).map(|message| message.map(progress_to_wire).map_err(status));
             Ok(Response::new(messages.boxed()))
         };

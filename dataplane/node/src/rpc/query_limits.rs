@@ -1,7 +1,8 @@
 //! The query timeout and result limit that an operator has configured for a node.
 
 use crate::error::{public_error, status};
-use phoenixmldb_coordinator::{CoordinatorError, QueryRequest};
+use phoenixmldb_coordinator::CoordinatorError;
+use phoenixmldb_query::QueryRequest;
 use phoenixmldb_types::limits::{REQUEST_DEADLINE_MS_DEFAULT, REQUEST_DEADLINE_MS_MAX};
 use std::time::Duration;
 use tonic::Status;

@@ -4,12 +4,12 @@ use super::context::for_caller;
 use super::wire::invalid;
 use crate::error::status;
 use crate::limits::{STATISTICS_ROWS_DEFAULT, STATISTICS_ROWS_MAX};
-use phoenixmldb_coordinator::Coordinator;
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::{
     ContendedDocument, ListQueryStatisticsRequest, ListQueryStatisticsResponse, QueryOrder, ShapeStatistics,
 };
 use phoenixmldb_protocol::query_totals::ShapeTotals;
+use phoenixmldb_query::QueryCoordinator;
 use std::cmp::Reverse;
 use tonic::{Request, Response, Status};
 
@@ -45,7 +45,7 @@ fn shape_to_wire((id, ShapeTotals { endpoint, shape, costs, advice, idle_ms }): 
 }
 
 pub(super) async fn list(
-    coordinator: &Coordinator,
+    coordinator: &QueryCoordinator,
     request: Request<ListQueryStatisticsRequest>,
 ) -> Result<Response<ListQueryStatisticsResponse>, Status> {
     let order = QueryOrder::try_from(request.get_ref().order).map_err(|_| invalid("order", "is not a known order"))?;
@@ -54,7 +54,7 @@ pub(super) async fn list(
         rows @ ..=STATISTICS_ROWS_MAX => rows,
         _ => return Err(invalid("limit", format_args!("must be at most {STATISTICS_ROWS_MAX}"))),
     };
-    let coordinator = for_caller(coordinator, &request)?;
+    let coordinator = coordinator.with(for_caller(coordinator, &request)?);
     let (totals, missing) = coordinator.all_query_totals(limit(&request)).await.map_err(status)?;
     let total_shapes = totals.shapes.len() as u64;
     let mut shapes: Vec<ShapeStatistics> = totals.shapes.into_iter().map(shape_to_wire).collect();

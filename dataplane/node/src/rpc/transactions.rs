@@ -16,10 +16,8 @@ use crate::metrics::counters::NodeCounters;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use phoenixmldb_access::Permission;
-use phoenixmldb_coordinator::{
-    BeginRequest, Begun, CommitAnswer, Committed, Coordinator, CoordinatorError, DeleteRequest, Isolation,
-    MetadataRequest, OpenTransaction, PutRequest, QueryRequest, RequestIdentity, Retry, TransactionOutcome,
-};
+use phoenixmldb_coordinator::{BeginRequest, Begun, CommitAnswer, Committed, Coordinator, CoordinatorError, DeleteRequest, Isolation, MetadataRequest, OpenTransaction, PutRequest, RequestIdentity, Retry, TransactionOutcome};
+use phoenixmldb_query::{QueryCoordinator, QueryRequest};
 use phoenixmldb_proto::v1::{
     self, BeginTransactionRequest, BeginTransactionResponse, CommitTransactionResponse, ExecuteResponse,
     GetTransactionRequest, GetTransactionResponse, ListTransactionsResponse, RollbackTransactionResponse,
@@ -47,7 +45,7 @@ pub(super) type ExecuteStream = BoxStream<'static, Result<TransactionExecuteResp
 
 #[derive(Clone)]
 pub struct TransactionRpc {
-    pub(super) coordinator: Coordinator,
+    pub(super) coordinator: QueryCoordinator,
     limits: QueryLimits,
     clock: Arc<dyn Clock>,
     pub(super) counters: Arc<NodeCounters>,
@@ -77,7 +75,7 @@ impl TransactionRpc {
     /// `clock` is used for `fn:current-dateTime()`, and tells how old a stale result is.
     #[must_use]
     pub fn new(
-        coordinator: Coordinator,
+        coordinator: QueryCoordinator,
         limits: QueryLimits,
         clock: Arc<dyn Clock>,
         counters: Arc<NodeCounters>,
@@ -295,7 +293,7 @@ impl TransactionRpc {
         let query =
             query_from_wire(request.query, request.variables, request.options, invocation, self.clock.wall_ms())?;
         let query = limits.apply(QueryRequest { peer_address, endpoint, is_read_only: request.read_only, ..query });
-        let parts = coordinator.query_in(txn, query, stamp, limit).await.map_err(|error| limits.status(error))?;
+        let parts = self.coordinator.with(coordinator.clone()).query_in(txn, query, stamp, limit).await.map_err(|error| limits.status(error))?;
         let clock = self.clock.clone();
         let messages = ReceiverStream::new(parts).map(move |part| match part {
             Ok(part) => {
@@ -315,7 +313,7 @@ impl TransactionRpc {
     ) -> Result<(), Status> {
         let TransactionExecuteRequest { query, variables, options, .. } = request;
         let query = query_from_wire(query, variables, options, None, self.clock.wall_ms())?;
-        match context.coordinator.explain(query).await.map_err(status)?.is_updating {
+        match self.coordinator.with(context.coordinator.clone()).explain(query).await.map_err(status)?.is_updating {
             true => Err(status(CoordinatorError::UpdateInRead)),
             false => Ok(()),
         }

@@ -2,7 +2,8 @@
 
 use super::steps::{LIMIT, coordinator, decide, prepare, put, shard_of, store_on};
 use crate::world::{CONTAINER, World};
-use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation};
+use phoenixmldb_coordinator::{BeginRequest, Isolation};
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_types::{ShardId, TxnHandle};
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +15,7 @@ const SHARD: ShardId = ShardId(0);
 const FOLLOWER: usize = 2;
 
 /// Begins a transaction, and reads a document in it until the coordinator's own replica answers.
-async fn read_until_local(here: &Coordinator, name: &str, expected: &str) -> TxnHandle {
+async fn read_until_local(here: &QueryCoordinator, name: &str, expected: &str) -> TxnHandle {
     let request = BeginRequest { isolation: Isolation::Snapshot, timeout: LIMIT, read_only: true };
     let txn = here.begin(request, LIMIT).await.unwrap().handle;
     for _ in 0..1_000 {

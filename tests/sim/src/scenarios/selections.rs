@@ -2,19 +2,20 @@
 
 use super::steps::{LIMIT, ask, coordinator, prepare, put, shard_of};
 use crate::world::{CONTAINER, KEYED_CONTAINER, World};
-use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation, Purged};
+use phoenixmldb_coordinator::{BeginRequest, Isolation, Purged};
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_types::{Code, TxnHandle};
 use std::sync::Arc;
 
 const MATCHING: &str = "<u key='a' age='7'/>";
 const OTHER: &str = "<u key='b' age='7'/>";
 
-async fn store(here: &Coordinator, content: &str) {
+async fn store(here: &QueryCoordinator, content: &str) {
     here.put_document(put(CONTAINER, "user", content, true), LIMIT).await.unwrap();
 }
 
 /// Begins a transaction that runs a query, and writes another document.
-async fn begin(here: &Coordinator, query: &str) -> TxnHandle {
+async fn begin(here: &QueryCoordinator, query: &str) -> TxnHandle {
     let request = BeginRequest { isolation: Isolation::Serializable, timeout: LIMIT, read_only: false };
     let txn = here.begin(request, LIMIT).await.unwrap().handle;
     ask(here, txn, query).await.unwrap();
@@ -22,7 +23,7 @@ async fn begin(here: &Coordinator, query: &str) -> TxnHandle {
     txn
 }
 
-async fn conflicts(here: &Coordinator, txn: TxnHandle) -> bool {
+async fn conflicts(here: &QueryCoordinator, txn: TxnHandle) -> bool {
     here.commit(txn, LIMIT).await.map_err(|error| assert_eq!(error.code(), Code::TxnConflict, "{error}")).is_err()
 }
 
@@ -66,7 +67,7 @@ pub(super) async fn every_shard_key_of_a_query_is_validated(world: Arc<World>) {
     }
 }
 
-async fn delete_and_purge(here: &Coordinator, name: &str) {
+async fn delete_and_purge(here: &QueryCoordinator, name: &str) {
     here.delete_document(CONTAINER, name, None, false, None, LIMIT).await.unwrap();
     here.purge_history(CONTAINER, Purged::Name(name), LIMIT).await.unwrap();
 }

@@ -3,9 +3,8 @@
 
 use crate::world::{CONTAINER, Running, World};
 use phoenixmldb_coordinator::documents::PutRequest;
-use phoenixmldb_coordinator::{
-    BeginRequest, Coordinator, CoordinatorError, Isolation, QueryRequest, ReadConsistency, ResultPart,
-};
+use phoenixmldb_coordinator::{BeginRequest, CoordinatorError, Isolation, ReadConsistency};
+use phoenixmldb_query::{QueryCoordinator, QueryRequest, ResultPart};
 use phoenixmldb_raft::RaftGroup;
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, TxnStatus, lock};
 use phoenixmldb_shard::{Change, Outcome, ShardCommand};
@@ -21,7 +20,7 @@ pub const LIMIT: Duration = Duration::from_secs(5);
 /// A limit that ends before the deadline of the transactions that [`prepare`] makes.
 pub const SHORT: Duration = Duration::from_millis(400);
 
-pub fn coordinator(world: &World, node: usize) -> Coordinator {
+pub fn coordinator(world: &World, node: usize) -> QueryCoordinator {
     world.running(node - 1).unwrap().coordinator.clone()
 }
 
@@ -39,13 +38,17 @@ pub fn put<'a>(container: &'a str, name: &'a str, content: &'a str, overwrite: b
     }
 }
 
-pub async fn text(coordinator: &Coordinator, container: &str, name: &str) -> Result<Option<String>, CoordinatorError> {
+pub async fn text(
+    coordinator: &QueryCoordinator,
+    container: &str,
+    name: &str,
+) -> Result<Option<String>, CoordinatorError> {
     let found = coordinator.get_document(container, name, ReadConsistency::Strong, None, true, LIMIT).await?;
     Ok(found.document.and_then(|(_, content)| Some(content?.to_xml().unwrap())))
 }
 
 /// The items of a query in a transaction, joined to one text.
-pub async fn ask(coordinator: &Coordinator, txn: TxnHandle, query: &str) -> Result<String, CoordinatorError> {
+pub async fn ask(coordinator: &QueryCoordinator, txn: TxnHandle, query: &str) -> Result<String, CoordinatorError> {
     let request = QueryRequest { text: query.to_owned(), ..QueryRequest::default() };
     let (mut parts, mut found) = (coordinator.query_in(txn, request, None, LIMIT).await?, String::new());
     while let ResultPart::Items(items) = parts.recv().await.unwrap()? {
@@ -116,13 +119,13 @@ pub async fn decide(world: &World, txn: TxnId) -> TxnStatus {
     committed
 }
 
-pub fn shard_of(coordinator: &Coordinator, name: &str) -> ShardId {
+pub fn shard_of(coordinator: &QueryCoordinator, name: &str) -> ShardId {
     let (container, name) = (ContainerName::parse(CONTAINER).unwrap(), DocumentName::parse(name).unwrap());
     coordinator.router().locate_hash(phoenixmldb_types::shard_map::document_hash(&container, &name)).unwrap().id
 }
 
 /// Begins a transaction that replaces `<a/>` by `<b/>`. Also returns the command that commits it.
-pub async fn begin_replacing(coordinator: &Coordinator, name: &str) -> (TxnHandle, TxnCommand) {
+pub async fn begin_replacing(coordinator: &QueryCoordinator, name: &str) -> (TxnHandle, TxnCommand) {
     eventually(|| async { coordinator.put_document(put(CONTAINER, name, "<a/>", true), LIMIT).await.ok() }).await;
     let request = BeginRequest { isolation: Isolation::Snapshot, timeout: 100 * LIMIT, read_only: false };
     let txn = coordinator.begin(request, LIMIT).await.unwrap().handle;

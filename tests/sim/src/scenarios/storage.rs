@@ -3,7 +3,8 @@
 use super::steps::{LIMIT, ask, coordinator, eventually, put, replica, store_on};
 use crate::invariants::collected;
 use crate::world::{CONTAINER, World};
-use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation};
+use phoenixmldb_coordinator::{BeginRequest, Isolation};
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_raft::Tuning;
 use phoenixmldb_raft::limits::PURGE_BATCH_ENTRIES;
 use phoenixmldb_types::{ContainerOptions, ShardId};
@@ -11,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-async fn query_result(coordinator: &Coordinator, query: &str) -> String {
+async fn query_result(coordinator: &QueryCoordinator, query: &str) -> String {
     eventually(|| async {
         let request = BeginRequest { isolation: Isolation::Snapshot, timeout: LIMIT, read_only: true };
         let txn = coordinator.begin(request, LIMIT).await.ok()?.handle;

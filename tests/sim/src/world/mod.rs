@@ -54,13 +54,13 @@ use parking_lot::Mutex;
 use peer_port::{Caller, SimDialer};
 use phoenixmldb_controller::Controller;
 use phoenixmldb_controller::link::ControlClient;
-use phoenixmldb_coordinator::Coordinator;
 use phoenixmldb_http::HttpApi;
 use phoenixmldb_node::DataNode;
 use phoenixmldb_node::replicas::Replicas;
 use phoenixmldb_node::timestamps::Timestamps;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::local::DataServices;
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_raft::testing::{SimLog, SimNetwork};
 use phoenixmldb_raft::{Groups, Peer, RaftGroup};
 use phoenixmldb_store::MemoryKv;
@@ -98,7 +98,7 @@ pub struct Running {
     /// This and the next two are parts of `node`, for scenarios and invariants. Clients use [`crate::api`].
     pub replicas: Arc<Replicas>,
     pub timestamps: Timestamps,
-    pub coordinator: Coordinator,
+    pub coordinator: QueryCoordinator,
     /// The map that the process uses.
     pub map: watch::Receiver<Option<Arc<ClusterMap>>>,
     control: Option<ControlRole>,

@@ -222,7 +222,7 @@ fn an_idempotency_key_can_be_retried_once_its_conflict_has_expired() {
     with_cluster(|world| async move {
         let write = |session, arrived: Instant| {
             let key = IdempotencyKey { arrived: arrived.into_std(), is_bulk_load: false };
-            let coordinator = coordinator(&world, 1).with_idempotency_key(Some(key));
+            let coordinator = (*coordinator(&world, 1)).clone().with_idempotency_key(Some(key));
             let stamp = Some(SessionStamp::new(SessionId(session), 1, 0));
             async move {
                 coordinator.put_document(PutRequest { stamp, ..put(CONTAINER, "a.xml", "<a/>", true) }, SHORT).await

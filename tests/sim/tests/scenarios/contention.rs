@@ -2,7 +2,8 @@
 
 use super::{LIMIT, begin_replacing, coordinator, eventually, leader, propose, put, shard_of, text, with_cluster};
 use futures::future::join_all;
-use phoenixmldb_coordinator::{BeginRequest, Coordinator, CoordinatorError, Isolation, Retry};
+use phoenixmldb_coordinator::{BeginRequest, CoordinatorError, Isolation, Retry};
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_raft::testing::Weather;
 use phoenixmldb_shard::limits::COMMIT_PHASE_MS;
 use phoenixmldb_shard::txn::{TxnCommand, TxnStatus};
@@ -15,15 +16,15 @@ use tokio::time::{Instant, sleep};
 const REQUEST: BeginRequest =
     BeginRequest { isolation: Isolation::Snapshot, timeout: Duration::from_secs(60), read_only: false };
 
-async fn store(here: &Coordinator, name: &str) {
+async fn store(here: &QueryCoordinator, name: &str) {
     eventually(|| async { here.put_document(put(CONTAINER, name, "<n>0</n>", true), LIMIT).await.ok() }).await;
 }
 
-async fn begin(here: &Coordinator, retry: Retry) -> TxnHandle {
+async fn begin(here: &QueryCoordinator, retry: Retry) -> TxnHandle {
     here.begin_attempt(REQUEST, retry, REQUEST.timeout).await.unwrap().handle
 }
 
-async fn add_one(here: &Coordinator, txn: TxnHandle, name: &str) -> Result<(), CoordinatorError> {
+async fn add_one(here: &QueryCoordinator, txn: TxnHandle, name: &str) -> Result<(), CoordinatorError> {
     let xml = here.get_in(txn, CONTAINER, name, LIMIT).await?.document.unwrap().1.unwrap().to_xml().unwrap();
     let value: u64 = xml.trim_matches(|c: char| !c.is_ascii_digit()).parse().unwrap();
     here.put_in(txn, put(CONTAINER, name, &format!("<n>{}</n>", value + 1), true), LIMIT).await.map(drop)
@@ -37,7 +38,7 @@ struct Increment {
 
 impl Increment {
     /// Retries without a pause, and returns the number of attempts.
-    async fn run(self, here: &Coordinator, names: &[&str]) -> usize {
+    async fn run(self, here: &QueryCoordinator, names: &[&str]) -> usize {
         let mut retry = Retry::Announced;
         for attempt in 1..20 {
             let txn = begin(here, retry).await;

@@ -4,10 +4,9 @@ use crate::operated::{Cluster, nodes, operate};
 use crate::queries::{query, request};
 use crate::{LIMIT, ask, put};
 use phoenixmldb_coordinator::documents::{DeleteRequest, NewDocument};
-use phoenixmldb_coordinator::{
-    BeginRequest, Coordinator, Isolation, QueryRequest, ReadConsistency, ResultPart, Summary,
-};
+use phoenixmldb_coordinator::{BeginRequest, Isolation, ReadConsistency};
 use phoenixmldb_proto::admin::SplitShardRequest;
+use phoenixmldb_query::{QueryCoordinator, QueryRequest, ResultPart, Summary};
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_sim::scenarios::value_directories::create_index;
 use phoenixmldb_types::{Code, GroupId, IndexChange, IndexDefinition, TxnHandle, exposition};
@@ -28,7 +27,7 @@ fn order(number: u64) -> String {
     format!("<o id='o{number}' customer='c{}'><kind>k{}</kind><total>{total}</total></o>", total % 6, number % 4)
 }
 
-fn with_orders(size: u64, test: impl AsyncFnOnce(&Cluster, &Coordinator)) {
+fn with_orders(size: u64, test: impl AsyncFnOnce(&Cluster, &QueryCoordinator)) {
     let copies = size.min(3) as usize;
     operate(
         ClusterConfig { shards: SHARDS, copies, history_ms: 600_000, column_documents_min: 1, ..nodes(size) },
@@ -51,7 +50,7 @@ fn with_orders(size: u64, test: impl AsyncFnOnce(&Cluster, &Coordinator)) {
     );
 }
 
-async fn strong(here: &Coordinator, text: &str) -> (String, Summary) {
+async fn strong(here: &QueryCoordinator, text: &str) -> (String, Summary) {
     query(here, request(text, ReadConsistency::Strong)).await.unwrap()
 }
 
@@ -73,7 +72,7 @@ fn storage_reads(cluster: &Cluster) -> Vec<[u64; 3]> {
 }
 
 /// The most storage reads of each kind that a node makes for one lookup.
-async fn lookup_reads(cluster: &Cluster, here: &Coordinator) -> [u64; 3] {
+async fn lookup_reads(cluster: &Cluster, here: &QueryCoordinator) -> [u64; 3] {
     let lookup = async |number: u64| {
         let (found, _) = strong(here, &format!("collection('c')/o[@id = 'o{number}']/@id/string()")).await;
         assert_eq!(found, format!("o{number}"));
@@ -89,12 +88,12 @@ async fn lookup_reads(cluster: &Cluster, here: &Coordinator) -> [u64; 3] {
     })
 }
 
-async fn begin(here: &Coordinator, isolation: Isolation) -> TxnHandle {
+async fn begin(here: &QueryCoordinator, isolation: Isolation) -> TxnHandle {
     here.begin(BeginRequest { isolation, timeout: 10 * LIMIT, read_only: false }, LIMIT).await.unwrap().handle
 }
 
 /// Stores the documents `0` to `count - 1` in one batch, and returns how many of them are rejected.
-async fn load(here: &Coordinator, count: u64, content: impl Fn(u64) -> String) -> usize {
+async fn load(here: &QueryCoordinator, count: u64, content: impl Fn(u64) -> String) -> usize {
     let texts = Vec::from_iter((0..count).map(|number| (number.to_string(), content(number))));
     let documents = Vec::from_iter(texts.iter().map(|(name, text)| NewDocument {
         name,

@@ -2,9 +2,10 @@
 
 use crate::operated::{Cluster, nodes, operate};
 use crate::{LIMIT, eventually, put, text};
-use phoenixmldb_coordinator::{Coordinator, FeedRequest, FeedStart, Purged, ReadConsistency, VersionsRequest};
+use phoenixmldb_coordinator::{FeedRequest, FeedStart, Purged, ReadConsistency, VersionsRequest};
 use phoenixmldb_proto::admin::SplitShardRequest;
 use phoenixmldb_protocol::transport::Version;
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_shard::erasure::Erasure;
 use phoenixmldb_sim::monitor::check_postings;
 use phoenixmldb_sim::world::CONTAINER;
@@ -12,12 +13,12 @@ use phoenixmldb_types::{Code, ContainerId, ContainerOptions, RetentionChange, Sh
 use std::time::Duration;
 use tokio::time::sleep;
 
-async fn keep_history(through: &Coordinator, container: &str) -> ContainerId {
+async fn keep_history(through: &QueryCoordinator, container: &str) -> ContainerId {
     let change = RetentionChange { history_ms: Some(60_000), expire_after_ms: None };
     through.update_container(container, change, None, LIMIT).await.unwrap().id
 }
 
-async fn existed(through: &Coordinator, container: &str, name: &str, at: Timestamp) -> Result<bool, Code> {
+async fn existed(through: &QueryCoordinator, container: &str, name: &str, at: Timestamp) -> Result<bool, Code> {
     let read = through.get_document(container, name, ReadConsistency::Strong, Some(at.0), true, LIMIT).await;
     read.map(|read| read.document.is_some()).map_err(|error| error.code())
 }
@@ -58,7 +59,7 @@ fn a_reused_name_does_not_answer_for_its_predecessor() {
         assert_eq!(existed(&through, CONTAINER, "0.xml", through.now(LIMIT).await.unwrap()).await, Ok(false));
         let feed = FeedRequest { container: CONTAINER, start: FeedStart::Since(before), ..FeedRequest::default() };
         assert_eq!(through.list_changes(feed, LIMIT).await.unwrap_err().code(), Code::ContainerNotFound);
-        let bound = through.clone().meaning_container(Some(id));
+        let bound = phoenixmldb_coordinator::Coordinator::clone(&through).meaning_container(Some(id));
         let late = bound.put_document(put(CONTAINER, "late.xml", "<a/>", true), LIMIT).await;
         assert_eq!(late.unwrap_err().code(), Code::ContainerNotFound);
 

@@ -2,8 +2,8 @@
 
 use crate::operated::{Cluster, DOCUMENTS, SHARDS, nodes, operate};
 use crate::{LIMIT, eventually};
-use phoenixmldb_coordinator::DescribeRequest;
 use phoenixmldb_proto::admin::SplitShardRequest;
+use phoenixmldb_query::DescribeRequest;
 use phoenixmldb_sim::world::CONTAINER;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};

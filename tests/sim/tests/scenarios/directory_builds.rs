@@ -3,17 +3,18 @@
 use crate::operated::{nodes, operate};
 use crate::{LIMIT, put};
 use futures::future::join_all;
-use phoenixmldb_coordinator::{Coordinator, DirectoryDuties, DirectoryJob};
+use phoenixmldb_coordinator::{DirectoryDuties, DirectoryJob};
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_sim::scenarios::value_directories::{change_index, create_index, pause_builds, states_at_rest};
 use phoenixmldb_types::{Code, DirectoryState, IndexChange, IndexDefinition, MapContainer, ShardId};
 
-async fn store(here: &Coordinator, container: &str, name: &str, content: &str) -> Result<(), Code> {
+async fn store(here: &QueryCoordinator, container: &str, name: &str, content: &str) -> Result<(), Code> {
     here.put_document(put(container, name, content, true), LIMIT).await.map(drop).map_err(|error| error.code())
 }
 
 /// Returns the container as the control plane has it afterwards.
-async fn begin_build(here: &Coordinator, container: &str, definition: &str) -> MapContainer {
+async fn begin_build(here: &QueryCoordinator, container: &str, definition: &str) -> MapContainer {
     let create = IndexChange::create(IndexDefinition::parse(definition).unwrap(), false);
     here.change_indexes(container, &create, None, LIMIT).await.unwrap();
     here.confirmed_container(container).await.unwrap()

@@ -2,7 +2,8 @@
 
 use crate::operated::{nodes, operate};
 use crate::{LIMIT, eventually, put};
-use phoenixmldb_coordinator::{Coordinator, FeedPage, FeedRequest, FeedStart};
+use phoenixmldb_coordinator::{FeedPage, FeedRequest, FeedStart};
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_sim::world::CONTAINER;
 use phoenixmldb_types::{Code, GroupId};
@@ -11,12 +12,12 @@ use tokio::time::{Instant, sleep};
 
 const WAIT: Duration = Duration::from_secs(10);
 
-async fn start(node: &Coordinator) -> String {
+async fn start(node: &QueryCoordinator) -> String {
     let request = FeedRequest { container: CONTAINER, ..FeedRequest::default() };
     eventually(|| async { node.list_changes(request, LIMIT).await.ok() }).await.cursor
 }
 
-async fn poll(node: &Coordinator, container: &str, cursor: &str) -> Result<FeedPage, Code> {
+async fn poll(node: &QueryCoordinator, container: &str, cursor: &str) -> Result<FeedPage, Code> {
     let request = FeedRequest { container, start: FeedStart::After(cursor), wait: WAIT, ..FeedRequest::default() };
     node.list_changes(request, 2 * WAIT).await.map_err(|error| error.code())
 }

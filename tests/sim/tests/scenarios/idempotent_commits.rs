@@ -1,7 +1,8 @@
 //! Attempts of one transaction race on different nodes, while a node is cut off in the middle of their commits.
 
 use super::{LIMIT, coordinator, eventually, put, shard_of, text, with_cluster};
-use phoenixmldb_coordinator::{BeginRequest, Begun, Coordinator, Isolation, RequestIdentity, Retry};
+use phoenixmldb_coordinator::{BeginRequest, Begun, Isolation, RequestIdentity, Retry};
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_sim::world::CONTAINER;
 use phoenixmldb_types::generation::{BASELINE_GENERATION, GENERATION};
@@ -16,7 +17,7 @@ fn name(round: u64, attempt: usize) -> String {
 }
 
 /// Each attempt writes a document of its own, so no write conflict hides a second commit.
-async fn attempt(coordinator: Coordinator, round: u64, attempt: usize) -> Option<Timestamp> {
+async fn attempt(coordinator: QueryCoordinator, round: u64, attempt: usize) -> Option<Timestamp> {
     let request = BeginRequest { isolation: Isolation::Snapshot, timeout: LIMIT, read_only: false };
     let stamp = SessionStamp::new(SessionId(7), round, 1);
     let identity = RequestIdentity { stamp, digest: b"request", only_document: None };

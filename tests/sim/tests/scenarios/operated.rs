@@ -1,9 +1,9 @@
 //! A cluster with its control plane, and the steps of its operator and its clients. Nodes are called by name.
 
 use crate::{LIMIT, eventually, put, text};
-use phoenixmldb_coordinator::Coordinator;
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView};
 use phoenixmldb_proto::states::NodeStatus;
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_sim::history::History;
 use phoenixmldb_sim::invariants::copies;
 use phoenixmldb_sim::monitor::monitor;
@@ -104,11 +104,11 @@ impl Cluster {
         self.is_unmonitored.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn through(&self, name: &str) -> Coordinator {
+    pub(crate) fn through(&self, name: &str) -> QueryCoordinator {
         self.world.running(self.at(name)).unwrap().coordinator.clone()
     }
 
-    fn coordinator(&self) -> Coordinator {
+    fn coordinator(&self) -> QueryCoordinator {
         let map = self.world.map();
         let mut members = map.nodes.iter().rev().filter_map(|node| self.world.running(node.raft_id.0 as usize - 1));
         members.find(|running| running.map.borrow().is_some()).unwrap().coordinator.clone()
@@ -149,7 +149,7 @@ impl Cluster {
         events.iter().map(|event| format!("{} {}\n", event.subject, event.text)).collect()
     }
 
-    async fn write_round(&self, coordinator: &Coordinator, seen: &mut Writes) {
+    async fn write_round(&self, coordinator: &QueryCoordinator, seen: &mut Writes) {
         let content = format!("<o>{}</o>", self.round.get() + 1);
         for name in (0..DOCUMENTS).map(|number| format!("{number}.xml")) {
             let begun = Instant::now();

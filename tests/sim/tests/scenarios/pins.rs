@@ -3,9 +3,10 @@
 use crate::LIMIT;
 use crate::operated::{Cluster, DOCUMENTS, nodes, operate};
 use crate::queries::{query, request};
+use phoenixmldb_coordinator::ReadConsistency;
 use phoenixmldb_coordinator::limits::PIN_LEASE_MS;
-use phoenixmldb_coordinator::{QueryRequest, ReadConsistency};
 use phoenixmldb_proto::admin::SplitShardRequest;
+use phoenixmldb_query::QueryRequest;
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_types::{Code, Timestamp};
 use std::time::Duration;

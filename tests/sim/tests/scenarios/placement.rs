@@ -5,8 +5,9 @@ use crate::queries::{query, request};
 use crate::{LIMIT, eventually, put, text};
 use futures::future::join_all;
 use phoenixmldb_coordinator::{
-    BeginRequest, Coordinator, CoordinatorError, DocumentInfo, Isolation, ListRequest, PutRequest, ReadConsistency,
+    BeginRequest, CoordinatorError, DocumentInfo, Isolation, ListRequest, PutRequest, ReadConsistency,
 };
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_types::shard_map::{HashRange, document_hash};
 use phoenixmldb_types::{Code, ContainerName, DocumentName, Timestamp, TxnHandle};
 
@@ -20,12 +21,16 @@ fn document(key: u32) -> String {
     format!("<d key=\"{key}\"/>")
 }
 
-async fn write(through: &Coordinator, key: u32, if_version: Option<u64>) -> Result<DocumentInfo, CoordinatorError> {
+async fn write(
+    through: &QueryCoordinator,
+    key: u32,
+    if_version: Option<u64>,
+) -> Result<DocumentInfo, CoordinatorError> {
     through.put_document(PutRequest { if_version, ..put(KEYED, "a.xml", &document(key), true) }, LIMIT).await
 }
 
 /// Creates `a.xml` with key 0, and changes the key until the document moves. Returns that key, and both versions.
-async fn create_and_move(through: &Coordinator) -> (u32, DocumentInfo, DocumentInfo) {
+async fn create_and_move(through: &QueryCoordinator) -> (u32, DocumentInfo, DocumentInfo) {
     let first = write(through, 0, None).await.unwrap();
     for key in 1..100 {
         let moved = write(through, key, None).await.unwrap();
@@ -36,16 +41,16 @@ async fn create_and_move(through: &Coordinator) -> (u32, DocumentInfo, DocumentI
     panic!("all keys belong to one shard");
 }
 
-async fn listed_versions(through: &Coordinator, prefix: &str) -> Vec<Timestamp> {
+async fn listed_versions(through: &QueryCoordinator, prefix: &str) -> Vec<Timestamp> {
     let list = ListRequest { container: KEYED, prefix, consistency: ReadConsistency::Strong, ..ListRequest::default() };
     through.list_documents(list, LIMIT).await.unwrap().documents.iter().map(|info| info.stored.version).collect()
 }
 
-async fn found(through: &Coordinator, text: &str) -> String {
+async fn found(through: &QueryCoordinator, text: &str) -> String {
     query(through, request(text, ReadConsistency::Strong)).await.unwrap().0
 }
 
-async fn begin(through: &Coordinator) -> TxnHandle {
+async fn begin(through: &QueryCoordinator) -> TxnHandle {
     let begin = BeginRequest { isolation: Isolation::Snapshot, timeout: LIMIT, read_only: false };
     through.begin(begin, LIMIT).await.unwrap().handle
 }

@@ -3,8 +3,9 @@
 use crate::data_loss::two_of_a_shard;
 use crate::operated::{DOCUMENTS, nodes, operate};
 use crate::{LIMIT, eventually, put, shard_of};
-use phoenixmldb_coordinator::{Coordinator, CoordinatorError, QueryRequest, ReadConsistency, ResultPart, Summary};
+use phoenixmldb_coordinator::{CoordinatorError, ReadConsistency};
 use phoenixmldb_proto::admin::{ClusterSnapshot, TransferLeadershipRequest};
+use phoenixmldb_query::{QueryCoordinator, QueryRequest, ResultPart, Summary};
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_sim::monitor::column_updates;
 use phoenixmldb_sim::world::CONTAINER;
@@ -19,7 +20,10 @@ pub(crate) fn request(text: &str, consistency: ReadConsistency) -> QueryRequest 
 }
 
 /// The items of a query, joined to one text, and its summary.
-pub(crate) async fn query(through: &Coordinator, request: QueryRequest) -> Result<(String, Summary), CoordinatorError> {
+pub(crate) async fn query(
+    through: &QueryCoordinator,
+    request: QueryRequest,
+) -> Result<(String, Summary), CoordinatorError> {
     let (mut parts, mut found) = (through.query(request, LIMIT).await?, String::new());
     loop {
         match parts.recv().await.unwrap()? {
@@ -38,7 +42,7 @@ fn shared_by(seen: &ClusterSnapshot, pair: &[String; 2]) -> Vec<(ShardId, String
     shared.collect()
 }
 
-fn document_on(through: &Coordinator, is_wanted: impl Fn(ShardId) -> bool) -> String {
+fn document_on(through: &QueryCoordinator, is_wanted: impl Fn(ShardId) -> bool) -> String {
     (0..DOCUMENTS).map(|number| format!("{number}.xml")).find(|name| is_wanted(shard_of(through, name))).unwrap()
 }
 
@@ -131,7 +135,7 @@ fn a_text_index_answers_alone_after_writes_and_a_failover() {
 }
 
 /// Repeats a search until it reads no document. Every attempt has to return the expected count.
-async fn until_the_index_answers_alone(through: &Coordinator, expected: &str) {
+async fn until_the_index_answers_alone(through: &QueryCoordinator, expected: &str) {
     eventually(|| async {
         let search = request("count(collection('c')/a[b contains text 'red red'])", ReadConsistency::Strong);
         let (found, summary) = query(through, search).await.unwrap();

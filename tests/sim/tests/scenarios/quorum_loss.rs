@@ -3,8 +3,9 @@
 use crate::operated::{Cluster, nodes, operate};
 use crate::queries::{query, request};
 use crate::{LIMIT, put, text};
-use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation, ReadConsistency};
+use phoenixmldb_coordinator::{BeginRequest, Isolation, ReadConsistency};
 use phoenixmldb_protocol::transport::Served;
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_sim::world::CONTAINER;
 use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, document_of};
@@ -16,7 +17,7 @@ async fn within<T>(limit_ms: u64, work: impl Future<Output = T>) -> T {
     timeout(Duration::from_millis(limit_ms), work).await.unwrap()
 }
 
-async fn read(through: &Coordinator, consistency: ReadConsistency) -> Served {
+async fn read(through: &QueryCoordinator, consistency: ReadConsistency) -> Served {
     let found = through.get_document(CONTAINER, "7.xml", consistency, None, true, LIMIT).await.unwrap();
     assert!(found.document.is_some());
     found.served

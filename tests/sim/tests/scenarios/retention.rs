@@ -2,7 +2,8 @@
 
 use crate::operated::{nodes, operate};
 use crate::{LIMIT, put};
-use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
+use phoenixmldb_coordinator::CoordinatorError;
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_types::{ContainerOptions, RetentionChange};
 use std::time::Duration;
 use tokio::time::sleep;
@@ -19,7 +20,7 @@ const fn history(period_ms: u64) -> RetentionChange {
 }
 
 /// What the change would delete; empty for nothing.
-async fn losses(here: &Coordinator, change: RetentionChange) -> String {
+async fn losses(here: &QueryCoordinator, change: RetentionChange) -> String {
     match here.check_harmless("c", change, 4 * LIMIT).await {
         Ok(()) => String::new(),
         Err(CoordinatorError::Unconfirmed { consequence }) => consequence.split_once(" of c,").unwrap().0.to_owned(),

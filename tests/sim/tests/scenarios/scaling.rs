@@ -4,8 +4,9 @@ use crate::operated::{Cluster, nodes, operate};
 use crate::queries::{query, request};
 use crate::{LIMIT, ask, put};
 use phoenixmldb_coordinator::documents::NewDocument;
-use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation, ListRequest, ReadConsistency};
+use phoenixmldb_coordinator::{BeginRequest, Isolation, ListRequest, ReadConsistency};
 use phoenixmldb_proto::admin::{ClusterSnapshot, ShardView, SplitShardRequest};
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_raft::testing::Weather;
 use phoenixmldb_scale::is_long_run;
 use phoenixmldb_sim::ClusterConfig;
@@ -40,17 +41,17 @@ async fn visits_of(cluster: &Cluster, request: impl AsyncFn(u64)) -> u64 {
     (visits(cluster) - before) / CUSTOMERS
 }
 
-async fn create(here: &Coordinator, name: &str, key_path: Option<&str>, placement: ContainerPlacement) {
+async fn create(here: &QueryCoordinator, name: &str, key_path: Option<&str>, placement: ContainerPlacement) {
     let shard_key_path = key_path.map(|path| ShardKeyPath::parse(path).unwrap());
     let options = ContainerOptions { shard_key_path, placement, ..ContainerOptions::default() };
     here.create_container(name, &options, false, None, LIMIT).await.unwrap();
 }
 
-async fn store(here: &Coordinator, container: &str, number: u64, content: &str) {
+async fn store(here: &QueryCoordinator, container: &str, number: u64, content: &str) {
     here.put_document(put(container, &number.to_string(), content, true), LIMIT).await.unwrap();
 }
 
-async fn strong(here: &Coordinator, text: &str) -> String {
+async fn strong(here: &QueryCoordinator, text: &str) -> String {
     query(here, request(text, ReadConsistency::Strong)).await.unwrap().0
 }
 
@@ -117,7 +118,7 @@ fn requests_by_key_or_by_a_global_index_visit_a_few_of_many_shards() {
 /// The fewest calls of several attempts: the first may meet outdated leaders, and any may coincide with background calls.
 async fn calls_of<Fut: Future<Output = ()> + Send + 'static>(
     cluster: &Cluster,
-    request: impl Fn(Coordinator) -> Fut,
+    request: impl Fn(QueryCoordinator) -> Fut,
 ) -> u64 {
     let mut calls = u64::MAX;
     for _ in 0..5 {
@@ -132,7 +133,7 @@ async fn calls_of<Fut: Future<Output = ()> + Send + 'static>(
 fn a_listing_and_a_count_send_one_request_to_each_node() {
     for size in [3, 12] {
         operate(ClusterConfig { shards: 48, ..nodes(size) }, async |cluster| {
-            let list = |here: Coordinator| async move {
+            let list = |here: QueryCoordinator| async move {
                 let request =
                     ListRequest { container: "sim", consistency: ReadConsistency::Strong, ..Default::default() };
                 assert_eq!(here.list_documents(request, LIMIT).await.unwrap().documents.len(), 40);
@@ -141,7 +142,7 @@ fn a_listing_and_a_count_send_one_request_to_each_node() {
             // The timestamp may take a call too.
             assert!((size - 1..=size).contains(&calls), "{calls} calls for a listing on {size} nodes");
             let count =
-                |here: Coordinator| async move { assert_eq!(here.container("sim", LIMIT).await.unwrap().1.0, 40) };
+                |here: QueryCoordinator| async move { assert_eq!(here.container("sim", LIMIT).await.unwrap().1.0, 40) };
             assert_eq!(calls_of(cluster, count).await, size - 1);
         });
     }

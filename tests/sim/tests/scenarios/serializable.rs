@@ -4,7 +4,8 @@ use crate::operated::{Cluster, nodes, operate};
 use crate::queries::{query, request};
 use crate::{LIMIT, ask, put};
 use futures::future::join_all;
-use phoenixmldb_coordinator::{BeginRequest, BulkLimits, BulkRequest, Coordinator, Isolation, ReadConsistency};
+use phoenixmldb_coordinator::{BeginRequest, Isolation, ReadConsistency};
+use phoenixmldb_query::{BulkLimits, BulkRequest, QueryCoordinator};
 use phoenixmldb_raft::testing::Weather;
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_types::{Code, ContainerOptions, GroupId, ShardId, ShardKeyPath, TxnHandle};
@@ -17,7 +18,7 @@ const SHARDS: u32 = 16;
 const ORDERS: u64 = 16;
 
 /// Runs a test with orders in the container `c`, and in `k`, which has a shard key.
-fn with_orders(size: u64, test: impl AsyncFnOnce(&Cluster, &Coordinator)) {
+fn with_orders(size: u64, test: impl AsyncFnOnce(&Cluster, &QueryCoordinator)) {
     let config = ClusterConfig { shards: SHARDS, copies: size.min(3) as usize, history_ms: 600_000, ..nodes(size) };
     operate(config, async |cluster| {
         cluster.stop_monitor();
@@ -35,11 +36,11 @@ fn with_orders(size: u64, test: impl AsyncFnOnce(&Cluster, &Coordinator)) {
     });
 }
 
-async fn store(here: &Coordinator, container: &str, name: &str, content: &str) {
+async fn store(here: &QueryCoordinator, container: &str, name: &str, content: &str) {
     here.put_document(put(container, name, content, true), LIMIT).await.unwrap();
 }
 
-async fn value(here: &Coordinator, text: &str) -> String {
+async fn value(here: &QueryCoordinator, text: &str) -> String {
     query(here, request(text, ReadConsistency::Strong)).await.unwrap().0
 }
 
@@ -63,12 +64,12 @@ fn entries(cluster: &Cluster) -> u64 {
     (0..SHARDS).map(|shard| cluster.world.leader_of(GroupId::shard(ShardId(shard))).unwrap().applied()).sum()
 }
 
-async fn begin(here: &Coordinator) -> TxnHandle {
+async fn begin(here: &QueryCoordinator) -> TxnHandle {
     let request = BeginRequest { isolation: Isolation::Serializable, timeout: 10 * LIMIT, read_only: false };
     here.begin(request, LIMIT).await.unwrap().handle
 }
 
-async fn conflicts(here: &Coordinator, txn: TxnHandle) -> bool {
+async fn conflicts(here: &QueryCoordinator, txn: TxnHandle) -> bool {
     here.commit(txn, LIMIT).await.map_err(|error| assert_eq!(error.code(), Code::TxnConflict, "{error}")).is_err()
 }
 

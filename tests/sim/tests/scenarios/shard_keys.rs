@@ -4,11 +4,9 @@ use crate::data_loss::{loss_of, unavailable};
 use crate::operated::{Cluster, nodes, operate};
 use crate::queries::{query, request};
 use crate::{LIMIT, put};
-use phoenixmldb_coordinator::{
-    BeginRequest, BulkLimits, BulkRequest, Coordinator, CoordinatorError, Isolation, QueryRequest, ReadConsistency,
-    ResultPart,
-};
+use phoenixmldb_coordinator::{BeginRequest, CoordinatorError, Isolation, ReadConsistency};
 use phoenixmldb_proto::admin::{MarkRestoreRequest, SplitShardRequest};
+use phoenixmldb_query::{BulkLimits, BulkRequest, QueryCoordinator, QueryRequest, ResultPart};
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_types::placement::ContainerPlacement;
 use phoenixmldb_types::{Code, ContainerName, ContainerOptions, ShardKeyPath};
@@ -42,13 +40,13 @@ const QUERIES: &[&str] = &[
     "sum(collection('#')/o/z ! xs:integer(.))",
 ];
 
-async fn create(here: &Coordinator, name: &str, key_path: Option<&str>, placement: ContainerPlacement) {
+async fn create(here: &QueryCoordinator, name: &str, key_path: Option<&str>, placement: ContainerPlacement) {
     let shard_key_path = key_path.map(|path| ShardKeyPath::parse(path).unwrap());
     let options = ContainerOptions { shard_key_path, placement, ..ContainerOptions::default() };
     here.create_container(name, &options, false, None, LIMIT).await.unwrap();
 }
 
-async fn store(here: &Coordinator, container: &str, name: &str, content: &str) {
+async fn store(here: &QueryCoordinator, container: &str, name: &str, content: &str) {
     here.put_document(put(container, name, content, true), LIMIT).await.unwrap();
 }
 
@@ -60,13 +58,13 @@ fn by_key(text: &str) -> QueryRequest {
     QueryRequest { shard_key: Some(KEY.to_owned()), ..plain(text) }
 }
 
-async fn answer(here: &Coordinator, request: QueryRequest) -> String {
+async fn answer(here: &QueryCoordinator, request: QueryRequest) -> String {
     let text = request.text.clone();
     query(here, request).await.unwrap_or_else(|error| panic!("{text}: {error}")).0
 }
 
 /// Commits the requests together, and returns the items of the last one.
-async fn transact(here: &Coordinator, requests: Vec<QueryRequest>) -> Result<String, CoordinatorError> {
+async fn transact(here: &QueryCoordinator, requests: Vec<QueryRequest>) -> Result<String, CoordinatorError> {
     let begin = BeginRequest { isolation: Isolation::Serializable, timeout: LIMIT, read_only: false };
     let txn = here.begin(begin, LIMIT).await?.handle;
     let mut found = String::new();
@@ -81,7 +79,7 @@ async fn transact(here: &Coordinator, requests: Vec<QueryRequest>) -> Result<Str
 }
 
 /// `expected` has only the documents of the key, and no key path.
-async fn load(here: &Coordinator) {
+async fn load(here: &QueryCoordinator) {
     let beside = ContainerPlacement { name: Some(ContainerName::parse("people").unwrap()), is_compact: false };
     create(here, "people", None, ContainerPlacement::default()).await;
     create(here, "expected", None, ContainerPlacement::default()).await;
@@ -102,7 +100,7 @@ async fn load(here: &Coordinator) {
     }
 }
 
-async fn compare(here: &Coordinator) {
+async fn compare(here: &QueryCoordinator) {
     for text in QUERIES {
         let expected = answer(here, plain(&text.replace('#', "expected"))).await;
         for container in ["spread", "compact", "beside"] {
@@ -123,7 +121,7 @@ async fn split_all(cluster: &Cluster, total: u32) {
         .await;
 }
 
-async fn change(here: &Coordinator, container: &str) {
+async fn change(here: &QueryCoordinator, container: &str) {
     let text = |text: &str| text.replace('#', container);
     let others = text("count(collection('#')/o[c != 'c1'][not(@seen)])");
 
@@ -206,15 +204,15 @@ async fn restore(cluster: &Cluster, container: &str, arrays: u32) {
     here.control().refresh().await.unwrap();
 }
 
-async fn store_arrays(here: &Coordinator, container: &str, count: u32) {
+async fn store_arrays(here: &QueryCoordinator, container: &str, count: u32) {
     for number in 0..count {
         let content = format!(r#"{{"k": ["a", "{number}"]}}"#);
-        store(&here.verbatim_if(true), container, &number.to_string(), &content).await;
+        store(&here.with(here.verbatim_if(true)), container, &number.to_string(), &content).await;
     }
 }
 
 /// How many documents have the key `a`, and how many shards were asked for them.
-async fn count_by_key(here: &Coordinator, container: &str) -> (String, u32) {
+async fn count_by_key(here: &QueryCoordinator, container: &str) -> (String, u32) {
     let (found, summary) = query(here, plain(&format!("count(collection('{container}')/map[k = 'a'])"))).await.unwrap();
     (found, summary.shards_queried)
 }
@@ -251,7 +249,7 @@ fn a_condition_on_a_json_key_finds_the_arrays_that_a_backup_has_brought() {
             store(here, container, "a", r#"{"k": "a"}"#).await;
         }
         for content in [r#"{"k": ["a", "b"]}"#, r#"{"k": {"id": "a"}}"#] {
-            for (writer, container) in [(here, "scalars"), (&here.verbatim_if(true), "created")] {
+            for (writer, container) in [(here, "scalars"), (&here.with(here.verbatim_if(true)), "created")] {
                 let error = writer.put_document(put(container, "new", content, true), LIMIT).await.unwrap_err();
                 assert_eq!(error.code(), Code::ShardKeyAmbiguous, "{error}");
                 assert!(error.to_string().contains("an array or an object"), "{error}");

@@ -4,9 +4,8 @@ use crate::operated::{nodes, operate};
 use crate::queries::{query, request};
 use crate::{LIMIT, ask, eventually, put, text};
 use futures::future::join_all;
-use phoenixmldb_coordinator::{
-    BeginRequest, Coordinator, CoordinatorError, Isolation, ReadConsistency, TransactionOutcome,
-};
+use phoenixmldb_coordinator::{BeginRequest, CoordinatorError, Isolation, ReadConsistency, TransactionOutcome};
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_raft::testing::Weather;
 use phoenixmldb_sim::world::CONTAINER;
 use phoenixmldb_types::{Code, TxnHandle};
@@ -17,11 +16,11 @@ use tokio::time::{sleep, timeout};
 
 const ACCOUNTS: u64 = 16;
 
-async fn begin(through: &Coordinator, isolation: Isolation) -> Result<TxnHandle, CoordinatorError> {
+async fn begin(through: &QueryCoordinator, isolation: Isolation) -> Result<TxnHandle, CoordinatorError> {
     Ok(through.begin(BeginRequest { isolation, timeout: LIMIT, read_only: false }, LIMIT).await?.handle)
 }
 
-async fn text_in(through: &Coordinator, txn: TxnHandle, name: &str) -> Result<String, CoordinatorError> {
+async fn text_in(through: &QueryCoordinator, txn: TxnHandle, name: &str) -> Result<String, CoordinatorError> {
     let (_, content) = through.get_in(txn, CONTAINER, name, LIMIT).await?.document.unwrap();
     Ok(content.unwrap().to_xml().unwrap())
 }
@@ -77,7 +76,7 @@ fn both_isolations_prevent_lost_updates() {
 }
 
 /// Moves 7 from the account with this number to the next one.
-async fn transfer(through: &Coordinator, from: u64) -> Result<(), CoordinatorError> {
+async fn transfer(through: &QueryCoordinator, from: u64) -> Result<(), CoordinatorError> {
     let txn = begin(through, Isolation::Snapshot).await?;
     for (account, change) in [(from, -7), (from + 1, 7)] {
         let name = format!("account/{}", account % ACCOUNTS);
@@ -131,7 +130,7 @@ fn queries_see_transfers_whole_while_nodes_are_killed() {
 }
 
 /// Asks until the outcome of a transaction is final, and returns whether it was committed.
-async fn is_committed(through: &Coordinator, txn: TxnHandle) -> bool {
+async fn is_committed(through: &QueryCoordinator, txn: TxnHandle) -> bool {
     eventually(|| async {
         match through.outcome(txn, true, LIMIT).await.ok()? {
             TransactionOutcome::Committed { .. } => Some(true),

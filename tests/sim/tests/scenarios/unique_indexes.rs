@@ -4,21 +4,22 @@ use crate::operated::{nodes, operate};
 use crate::{LIMIT, eventually, put, text};
 use futures::future::join_all;
 use phoenixmldb_coordinator::documents::DeleteRequest;
-use phoenixmldb_coordinator::{BeginRequest, Coordinator, CoordinatorError, Isolation, Purged};
+use phoenixmldb_coordinator::{BeginRequest, CoordinatorError, Isolation, Purged};
 use phoenixmldb_proto::v1::{ContainerSettings, PutDocumentRequest};
+use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_raft::testing::Dice;
 use phoenixmldb_sim::api::{Api, put_request, write_id};
 use phoenixmldb_sim::scenarios::value_directories::{change_index, create_index};
 use phoenixmldb_types::{Code, DirectoryState, IndexChange, IndexDefinition};
 use std::collections::{BTreeMap, BTreeSet};
 
-async fn store(here: &Coordinator, name: &str, content: &str) -> Result<(), Code> {
+async fn store(here: &QueryCoordinator, name: &str, content: &str) -> Result<(), Code> {
     here.put_document(put("sim", name, content, true), LIMIT).await.map(drop).map_err(|error| error.code())
 }
 
 /// A document without content is deleted.
 async fn commit(
-    here: &Coordinator,
+    here: &QueryCoordinator,
     container: &str,
     writes: &[(String, Option<String>)],
 ) -> Result<(), CoordinatorError> {

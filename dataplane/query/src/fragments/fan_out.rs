@@ -1,0 +1,154 @@
+//! Starts a fragment on many shards, with one request to each node.
+//!
+//! Each shard is retried on its own, as any other read. Only the first attempts share a request.
+
+use crate::coordinator::QueryCoordinator;
+use crate::limits::LOCAL_LOOKUP_DISTANCE_MS_MIN;
+use futures::StreamExt;
+use futures::future::join_all;
+use parking_lot::Mutex;
+use phoenixmldb_coordinator::shards::splits::ask_successors;
+use phoenixmldb_memory::Meter;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::indexing::compound::CompoundLookup;
+use phoenixmldb_protocol::indexing::values::indexed_conditions;
+use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStart, FragmentStream, Read};
+use phoenixmldb_types::{MapNode, NodeName, ShardId};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Ends a shard's result with an error as soon as the current request is canceled, however long the shard takes for its next part.
+fn until_canceled(parts: FragmentStream) -> FragmentStream {
+    let Some(account) = phoenixmldb_memory::current() else { return parts };
+    let next = |(mut parts, request): (FragmentStream, Meter)| async move {
+        let part = tokio::select! {
+            biased;
+            part = parts.next() => part.transpose()?,
+            shortage = request.canceled() => return Err(shortage.into()),
+        };
+        Ok(part.map(|part| (part, (parts, request))))
+    };
+    futures::stream::try_unfold((parts, Meter::clone(&account)), next).fuse().boxed()
+}
+
+impl QueryCoordinator {
+    /// Returns the stream of each shard, in the order of `shards`, or the reason why no replica serves it. A shard
+    /// that has been split is replaced by its children.
+    pub(crate) async fn start_fragments(
+        &self,
+        shards: &[ShardId],
+        request: &Arc<FragmentRequest>,
+        deadline: Instant,
+    ) -> Vec<(ShardId, Result<FragmentStream, CoordinatorError>)> {
+        let left = deadline.saturating_duration_since(Instant::now());
+        let mut first_attempts: BTreeMap<ShardId, (NodeName, FragmentStart)> = BTreeMap::new();
+        let mut local = self.start_on_followers(shards, request, left).await;
+        let others = Vec::from_iter(shards.iter().copied().filter(|shard| !local.contains_key(shard)));
+        for (node, shards) in self.by_first_candidate(&others, request) {
+            let starts = self.transport().clone().fragments(&node, &shards, request, left);
+            first_attempts.extend(shards.into_iter().zip(starts.into_iter().map(|start| (node.name.clone(), start))));
+        }
+        let attempts = shards.iter().map(|&shard| {
+            let first = Mutex::new(first_attempts.remove(&shard).map(|(node, start)| (node, shard, start)));
+            let local = local.remove(&shard);
+            async move {
+                if let Some(parts) = local {
+                    return vec![(shard, Ok(parts))];
+                }
+                let first = &first;
+                let start_on = |shard: ShardId| {
+                    let attempt = move |node: MapNode, left: Duration| {
+                        let sent = first.lock().take().filter(|(asked, of, _)| *asked == node.name && *of == shard);
+                        match sent {
+                            Some((.., start)) => start,
+                            None => self.transport().clone().fragments(&node, &[shard], request, left).remove(0),
+                        }
+                    };
+                    self.ask_reader(shard, deadline, request.read, attempt)
+                };
+                ask_successors(self.router(), shard, start_on).await
+            }
+        });
+        let started = join_all(attempts.collect::<Vec<_>>()).await.into_iter().flatten();
+        started.map(|(shard, parts)| (shard, parts.map(until_canceled))).collect()
+    }
+
+    /// Starts a lookup on the followers of this node that have its snapshot, if their leaders are far away. Other fragments gain
+    /// more from the cores and caches of all nodes.
+    async fn start_on_followers(
+        &self,
+        shards: &[ShardId],
+        request: &FragmentRequest,
+        limit: Duration,
+    ) -> BTreeMap<ShardId, FragmentStream> {
+        let transport = self.transport();
+        let Some(at) = self
+            .snapshot_of(request.read)
+            .filter(|_| transport.distance() >= Duration::from_millis(LOCAL_LOOKUP_DISTANCE_MS_MIN))
+        else {
+            return BTreeMap::new();
+        };
+        let followed = shards.iter().copied().filter(|shard| self.follows(*shard));
+        let (ready, unprepared): (Vec<_>, Vec<_>) = followed.partition(|shard| transport.may_read_locally(*shard, at));
+        if !unprepared.is_empty() {
+            self.record_remote_read(at);
+        }
+        let Some(own) = self.own_node().filter(|_| !ready.is_empty() && self.is_lookup(request)) else {
+            return BTreeMap::new();
+        };
+        let request = Arc::new(FragmentRequest { read: Read::StaleAt(at), ..request.clone() });
+        let started = join_all(transport.clone().fragments(&own, &ready, &request, limit)).await;
+        // A purge may have been applied in the meantime.
+        let started = ready.into_iter().zip(started).filter(|(shard, _)| transport.may_read_locally(*shard, at));
+        started.filter_map(|(shard, parts)| Some((shard, parts.ok()?))).collect()
+    }
+
+    /// Whether an index serves a condition of the fragment.
+    fn is_lookup(&self, request: &FragmentRequest) -> bool {
+        let Some((map, plan)) = self.router().map().ok().zip(self.fragment_plan(&request.query).ok()) else {
+            return false;
+        };
+        let conditions = plan.conditions(&request.variables, request.current);
+        let container = map.containers.iter().find(|known| known.id == request.container);
+        request.joined.is_empty()
+            && container.map(|known| known.usable_indexes(false)).is_some_and(|indexes| {
+                !indexed_conditions(&indexes, &conditions).is_empty()
+                    || CompoundLookup::best(&indexes, &conditions, None).is_some()
+            })
+    }
+
+    /// Groups shards by the node that [`Self::ask_reader`] asks first.
+    fn by_first_candidate(&self, shards: &[ShardId], request: &FragmentRequest) -> Vec<(MapNode, Vec<ShardId>)> {
+        let mut groups: BTreeMap<NodeName, (MapNode, Vec<ShardId>)> = BTreeMap::new();
+        for &shard in shards {
+            let mut candidates = self.router().candidates(shard);
+            if request.read.is_stale() {
+                candidates.sort_by_key(|node| node.name != *self.router().own());
+            }
+            if let Some(node) = candidates.into_iter().next() {
+                groups.entry(node.name.clone()).or_insert((node, Vec::new())).1.push(shard);
+            }
+        }
+        groups.into_values().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use phoenixmldb_memory::Account;
+    use phoenixmldb_protocol::transport::TransportError;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_canceled_query_stops_waiting_for_a_slow_shard() {
+        let account = Account::default();
+        let mut parts = account.enter(|| until_canceled(futures::stream::pending().boxed()));
+        let reader = tokio::spawn(async move { parts.next().await });
+        tokio::task::yield_now().await;
+        account.cancel();
+        let part = tokio::time::timeout(Duration::from_secs(1), reader).await.unwrap().unwrap();
+        assert!(matches!(part, Some(Err(TransportError::Overloaded(_)))));
+    }
+}

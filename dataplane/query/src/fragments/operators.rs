@@ -1,0 +1,229 @@
+//! Answers the operators of a planned query from the shards.
+//!
+//! A request normally blocks the thread of the engine. Two kinds can take long and need no thread while they do, so the
+//! engine hands them to the query's task instead: the result of the whole query, and the first aggregates. For an
+//! aggregate, the evaluation is suspended and then replayed with the answer, which is cheap as long as it has done
+//! little else.
+
+use crate::explain::statistics::Work;
+use crate::fragments::requests::{Target, is_static_error};
+use crate::fragments::selection::Selection;
+use crate::limits::{GROUP_PARTITIONS_MAX, REPLAYED_STEPS_MAX, REPLAYS_MAX};
+use crate::resolver::reader::{ClusterReader, Fetched};
+use crate::results::group_spill::SpilledGroups;
+use crate::results::merge::Partials;
+use parking_lot::Mutex;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::Output;
+use phoenixmldb_types::DocumentName;
+use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xdm::{Atomic, Limit, Node, Tree};
+use phoenixmldb_xquery::Sources;
+use phoenixmldb_xquery::fragment::{error_with_code, key_variable};
+use phoenixmldb_xquery::shards::{
+    DocumentAddress, DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards,
+};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// What the engine has left to the query's task.
+pub(crate) enum Handover {
+    /// The evaluation has ended, and the items of this fragment are the result.
+    Result { target: Target, sort_keys: usize },
+    /// The evaluation has been suspended, and needs these partial results.
+    Aggregate { target: Target, shape: Shape },
+}
+
+pub(crate) struct ClusterShards {
+    pub(crate) reader: ClusterReader,
+    pub(crate) handover: Mutex<Option<Handover>>,
+    /// The answers for suspended evaluations.
+    answers: Mutex<Vec<(ShardRequest, Fetched<PartialResults>)>>,
+    /// Their partitions are numbered consecutively.
+    spilled: Mutex<Vec<SpilledGroups>>,
+    pub(crate) may_deliver: AtomicBool,
+}
+
+fn is_same(one: &ShardRequest, other: &ShardRequest) -> bool {
+    let values = |request: &ShardRequest| -> Vec<Vec<_>> {
+        let of_engine = request.variables.iter().filter(|(name, _)| *name != key_variable());
+        of_engine.map(|(_, values)| values.iter().map(Atomic::identity).collect()).collect()
+    };
+    one.operator == other.operator && one.collection == other.collection && values(one) == values(other)
+}
+
+impl DocumentStream for Selection<'_> {
+    fn next(&mut self) -> Result<Option<Node>> {
+        self.next_document().map_err(|error| self.reader.query_error(error))
+    }
+
+    fn examined(&self) -> u64 {
+        self.examined
+    }
+}
+
+impl ClusterShards {
+    pub(crate) fn new(reader: ClusterReader) -> Self {
+        Self {
+            reader,
+            handover: Mutex::default(),
+            answers: Mutex::default(),
+            spilled: Mutex::default(),
+            may_deliver: AtomicBool::new(true),
+        }
+    }
+
+    /// Gets the answer for the next replay.
+    pub(crate) async fn answer(&self, target: Target, shape: &Shape) {
+        let rows = self.fetch_partial_results(&target, shape).await;
+        self.answers.lock().push((target.request, rows));
+    }
+
+    async fn fetch_partial_results(&self, target: &Target, shape: &Shape) -> Fetched<PartialResults> {
+        Ok(match self.reader.partial_results(target, shape).await? {
+            Partials::InMemory(rows) => PartialResults::Rows(rows),
+            Partials::Spilled(groups) => {
+                let mut spilled = self.spilled.lock();
+                let first = spilled.len() * GROUP_PARTITIONS_MAX;
+                spilled.push(*groups);
+                PartialResults::Partitioned(first..first + GROUP_PARTITIONS_MAX)
+            }
+        })
+    }
+
+    fn wait<T>(&self, work: impl Future<Output = Fetched<T>>) -> Result<T> {
+        self.reader.runtime.block_on(work).map_err(|error| self.reader.query_error(error))
+    }
+
+    fn pushed_target(&self, request: &ShardRequest) -> Result<Option<Target>> {
+        let container = self.reader.container_of(request.collection.as_deref())?;
+        self.wait(self.reader.pushed_target(&container, request))
+    }
+
+    /// `None` if the coordinator should evaluate the operator itself, and find out whether the error is the query's.
+    fn pushed<T>(&self, request: &ShardRequest, result: Fetched<T>) -> Result<Option<T>> {
+        let is_join = request.fragment.as_ref().is_some_and(|fragment| !fragment.joined().is_empty());
+        match result {
+            Err(error @ CoordinatorError::Query { .. }) if is_join || is_static_error(&error) => Ok(None),
+            Err(CoordinatorError::Query { code, message, place, module, cause }) => {
+                Err(self.reader.placed_error(error_with_code(&code, message, cause), place, module))
+            }
+            result => result.map(Some).map_err(|error| self.reader.query_error(error)),
+        }
+    }
+
+    /// A shard cannot send a QName as a value, and reports it like a sort key that has no order.
+    fn pushed_rows(
+        &self,
+        request: &ShardRequest,
+        shape: &Shape,
+        rows: Fetched<PartialResults>,
+    ) -> Result<Option<PartialResults>> {
+        match rows {
+            Err(CoordinatorError::Query { code, .. })
+                if matches!(shape, Shape::Distinct | Shape::Values | Shape::Rows(_)) && code == "XPTY0004" =>
+            {
+                Ok(None)
+            }
+            rows => self.pushed(request, rows),
+        }
+    }
+}
+
+impl Shards for ClusterShards {
+    fn select(&self, request: &ShardRequest) -> Result<Box<dyn DocumentStream + '_>> {
+        let reader = &self.reader;
+        let container = reader.container_of(request.collection.as_deref())?;
+        let selection =
+            self.wait(async { Selection::start(reader, reader.target(&container, request).await?).await })?;
+        reader.statistics.lock().work = Some(Work::QueryCoordinator);
+        reader.has_fetched.store(true, Ordering::Relaxed);
+        Ok(Box::new(selection))
+    }
+
+    fn partial_results(&self, request: &ShardRequest, shape: &Shape, steps: u64) -> Result<Option<PartialResults>> {
+        let (answer, replays) = {
+            let answers = self.answers.lock();
+            (answers.iter().find(|(known, _)| is_same(known, request)).map(|(_, rows)| rows.clone()), answers.len())
+        };
+        if let Some(rows) = answer {
+            // The query's only source has been read, so its items may leave. It is not replayed after that.
+            if self.reader.scope.query.as_ref().is_some_and(|query| query.planned.sources() == Sources::One) {
+                self.reader.has_fetched.store(true, Ordering::Relaxed);
+            }
+            return self.pushed_rows(request, shape, rows);
+        }
+        let Some(target) = self.pushed_target(request)? else { return Ok(None) };
+        if replays < REPLAYS_MAX && steps <= REPLAYED_STEPS_MAX && !self.reader.has_fetched.load(Ordering::Relaxed) {
+            *self.handover.lock() = Some(Handover::Aggregate { target, shape: shape.clone() });
+            return Err(Limit::Cancelled.exceeded("the evaluation waits for the shards"));
+        }
+        self.pushed_rows(request, shape, self.reader.runtime.block_on(self.fetch_partial_results(&target, shape)))
+    }
+
+    fn partition(&self, partition: usize) -> Result<Vec<Row>> {
+        let rows = self.spilled.lock()[partition / GROUP_PARTITIONS_MAX].load(partition % GROUP_PARTITIONS_MAX);
+        rows.map_err(|error| self.reader.query_error(error))
+    }
+
+    fn first_tuples(&self, request: &ShardRequest, sort_keys: usize, limit: u64) -> Result<Option<Vec<RankedTuple>>> {
+        let Some(target) = self.pushed_target(request)? else { return Ok(None) };
+        self.pushed(request, self.reader.runtime.block_on(self.reader.page_tuples(&target, sort_keys, limit)))
+    }
+
+    fn documents_of(&self, request: &ShardRequest, tuples: &[&RankedTuple]) -> Result<Vec<Node>> {
+        let reader = &self.reader;
+        let name = reader.container_of(request.collection.as_deref())?;
+        let container =
+            self.wait(async { reader.find_container(&phoenixmldb_types::ContainerName::parse(&name)?).await })?;
+        let documents = self.wait(reader.named_documents(&container, tuples))?;
+        reader.has_fetched.store(true, Ordering::Relaxed);
+        let mut roots = BTreeMap::new();
+        for (shard, document) in documents {
+            let name = document.stored.name.clone();
+            let root = reader.root_of_selected(&container, shard, document);
+            roots.extend(root.map_err(|error| reader.query_error(error))?.map(|root| (name, root)));
+        }
+        if reader.is_written(&container, "") {
+            let names =
+                BTreeSet::from_iter(tuples.iter().filter_map(|tuple| DocumentName::parse(&tuple.document).ok()));
+            roots.extend(self.wait(reader.written_among(&container, names.into_iter().collect()))?);
+        }
+        Ok(roots.into_values().collect())
+    }
+
+    fn deliver(&self, request: &ShardRequest, sort_keys: usize) -> Result<bool> {
+        let target = if self.may_deliver.load(Ordering::Relaxed) { self.pushed_target(request)? } else { None };
+        Ok(target.map(|target| *self.handover.lock() = Some(Handover::Result { target, sort_keys })).is_some())
+    }
+
+    /// Asks one shard, if possible without a round trip.
+    fn expected_matches(&self, request: &ShardRequest) -> u64 {
+        let Ok(Some(mut target)) = self.pushed_target(request) else { return 0 };
+        let shards = target.shards.len() as u64;
+        let router = self.reader.coordinator.router();
+        target.shards.sort_by_key(|shard| router.leader(*shard).as_ref() != Some(router.own()));
+        target.shards.truncate(1);
+        let estimate = self.reader.fragment_request(&target, Output::Estimate, None);
+        let summary = self.reader.runtime.block_on(self.reader.each_part(&target, estimate, |_, _| Ok(())));
+        let sampled: u64 = summary.map_or(0, |summary| summary.shards.iter().map(|(_, shard)| shard.items).sum());
+        // Less one standard deviation, so that a single match among many shards does not look like many.
+        (sampled - sampled.isqrt()) * shards
+    }
+
+    fn size_bytes(&self, collection: &str) -> Option<u64> {
+        self.reader.runtime.block_on(self.reader.container_bytes(collection))
+    }
+
+    fn held_bytes_max(&self) -> u64 {
+        self.reader.held_bytes_max()
+    }
+
+    fn address_of(&self, tree: &Tree) -> Option<DocumentAddress> {
+        self.reader.address_of(tree)
+    }
+
+    fn reload(&self, addresses: &[&DocumentAddress]) -> Result<Vec<Node>> {
+        self.reader.reload(addresses).map_err(|error| self.reader.query_error(error))
+    }
+}
