@@ -11,12 +11,3 @@ pub struct IdempotencyKey {
     /// The body names the documents, so two requests with one key need not have a shard in common.
     pub is_bulk_load: bool,
 }
-
-/// The only document that every attempt of a transaction changes. Its shard can then keep the write id, as it does for a put.
-#[derive(Clone, Debug)]
-pub struct OnlyDocument {
-    /// The name of its container.
-    pub container: String,
-    /// Its name in that container.
-    pub name: String,
-}

@@ -21,7 +21,6 @@ use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::OpenTransaction;
 use phoenixmldb_shard::Delegation;
 use phoenixmldb_shard::{Committed, Outcome, Refusal, SessionStamp, ShardCommand};
-use phoenixmldb_types::idempotency::OnlyDocument;
 use phoenixmldb_types::shard_map::session_hash;
 use phoenixmldb_types::{ContainerName, DocumentName, Feature, ShardId, Timestamp, TxnHandle, boxed};
 use ring::hmac;
@@ -45,7 +44,8 @@ pub struct RequestIdentity<'a> {
     pub stamp: SessionStamp,
     /// Tells the request from another one with the same stamp.
     pub digest: &'a [u8],
-    pub only_document: Option<&'a OnlyDocument>,
+    /// The container and name of the only document that every attempt changes. Its shard can then keep the write id.
+    pub only_document: Option<(&'a str, &'a str)>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -116,9 +116,9 @@ impl Coordinator {
     }
 
     /// `None` if a shard key decides where the document is.
-    fn delegation_to(&self, document: &OnlyDocument) -> Option<Delegation> {
-        let container = self.router().container(&ContainerName::parse(&document.container).ok()?).ok()?;
-        let hash = container.partitioner().hash(DocumentName::parse(&document.name).ok()?.as_str());
+    fn delegation_to(&self, (container, name): (&str, &str)) -> Option<Delegation> {
+        let container = self.router().container(&ContainerName::parse(container).ok()?).ok()?;
+        let hash = container.partitioner().hash(DocumentName::parse(name).ok()?.as_str());
         (!container.is_keyed()).then_some(Delegation { hash, at: UNRECORDED })
     }
 

@@ -17,7 +17,6 @@ use phoenixmldb_proto::v1::{
     TransactionExecuteResponse, TransactionGetRequest, TransactionPutRequest, TransactionSetMetadataRequest,
 };
 use phoenixmldb_types::Code;
-use phoenixmldb_types::idempotency::OnlyDocument;
 use phoenixmldb_types::limits::{REQUEST_DEADLINE_MS_MAX, WARNINGS_MAX};
 use prost::Message;
 use std::sync::Arc;
@@ -192,13 +191,13 @@ impl Attempt<'_> {
     }
 
     /// The document that the script changes, if it names exactly one.
-    fn only_document(&self) -> Option<OnlyDocument> {
+    fn only_document(&self) -> Option<(&str, &str)> {
         let (container, name) = match &self.script.steps[..] {
             [Step::Rewrite { container, name, .. }] => (container, name),
             [Step::SetMetadata(request, _)] => (&request.container, &request.name),
             _ => return None,
         };
-        Some(OnlyDocument { container: container.clone(), name: name.clone() })
+        Some((container, name))
     }
 
     /// The containers and names of the documents whose existence or version the steps check.

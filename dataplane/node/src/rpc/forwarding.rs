@@ -30,7 +30,6 @@ use phoenixmldb_proto::v1::{
     TransactionExecuteRequest, TransactionGetRequest, TransactionGetResponse, TransactionPutRequest,
     TransactionPutResponse, TransactionSetMetadataRequest, TransactionSetMetadataResponse,
 };
-use phoenixmldb_types::idempotency::OnlyDocument;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{Code, Feature, MapNode, TxnHandle};
 use prost::Message;
@@ -181,7 +180,7 @@ impl ForwardingRpc {
         &self,
         context: RequestContext,
         mut request: BeginTransactionRequest,
-        only_document: Option<OnlyDocument>,
+        only_document: Option<(&str, &str)>,
     ) -> Recalled<BeginTransactionResponse> {
         // A node of release 0.6.0 would default to snapshot isolation.
         if request.isolation == i32::from(Isolation::Unspecified) {
@@ -198,7 +197,7 @@ impl ForwardingRpc {
         {
             return Ok(begun);
         }
-        self.local.begin(&context, request, only_document.as_ref()).await
+        self.local.begin(&context, request, only_document).await
     }
 
     document_calls! {

@@ -16,8 +16,10 @@ use crate::metrics::counters::NodeCounters;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use phoenixmldb_access::Permission;
-use phoenixmldb_coordinator::{BeginRequest, Begun, CommitAnswer, Committed, Coordinator, CoordinatorError, DeleteRequest, Isolation, MetadataRequest, OpenTransaction, PutRequest, RequestIdentity, Retry, TransactionOutcome};
-use phoenixmldb_query::{QueryCoordinator, QueryRequest};
+use phoenixmldb_coordinator::{
+    BeginRequest, Begun, CommitAnswer, Committed, Coordinator, CoordinatorError, DeleteRequest, Isolation,
+    MetadataRequest, OpenTransaction, PutRequest, RequestIdentity, Retry, TransactionOutcome,
+};
 use phoenixmldb_proto::v1::{
     self, BeginTransactionRequest, BeginTransactionResponse, CommitTransactionResponse, ExecuteResponse,
     GetTransactionRequest, GetTransactionResponse, ListTransactionsResponse, RollbackTransactionResponse,
@@ -26,10 +28,10 @@ use phoenixmldb_proto::v1::{
     TransactionSetMetadataRequest, TransactionSetMetadataResponse,
 };
 use phoenixmldb_protocol::transport::Unfinished;
+use phoenixmldb_query::{QueryCoordinator, QueryRequest};
 use phoenixmldb_shard::stored_result;
 use phoenixmldb_shard::txn::TxnStatus;
 use phoenixmldb_types::clock::Clock;
-use phoenixmldb_types::idempotency::OnlyDocument;
 use phoenixmldb_types::{Access, NodeName, ShardId, Timestamp, TxnHandle};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -142,7 +144,7 @@ impl TransactionRpc {
         &self,
         context: &RequestContext,
         request: BeginTransactionRequest,
-        only_document: Option<&OnlyDocument>,
+        only_document: Option<(&str, &str)>,
     ) -> Recalled<BeginTransactionResponse> {
         let (limit, coordinator) = (context.limit(), &context.coordinator);
         let isolation = match v1::Isolation::try_from(request.isolation) {
@@ -293,7 +295,12 @@ impl TransactionRpc {
         let query =
             query_from_wire(request.query, request.variables, request.options, invocation, self.clock.wall_ms())?;
         let query = limits.apply(QueryRequest { peer_address, endpoint, is_read_only: request.read_only, ..query });
-        let parts = self.coordinator.with(coordinator.clone()).query_in(txn, query, stamp, limit).await.map_err(|error| limits.status(error))?;
+        let parts = self
+            .coordinator
+            .with(coordinator.clone())
+            .query_in(txn, query, stamp, limit)
+            .await
+            .map_err(|error| limits.status(error))?;
         let clock = self.clock.clone();
         let messages = ReceiverStream::new(parts).map(move |part| match part {
             Ok(part) => {
