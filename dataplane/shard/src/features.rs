@@ -21,7 +21,6 @@ impl ShardCommand {
             Self::Write { ops, .. } if ops.iter().any(|op| matches!(op.precondition, Precondition::Unwritten(_))) => {
                 Some(Feature::DirectoryBuilds)
             }
-            Self::Erasure(_) => Some(Feature::Erasure),
             Self::Reservation(
                 ReservationCommand::Hold(..) | ReservationCommand::Confirm { .. } | ReservationCommand::Cancel(_),
             ) => Some(Feature::HeldCommits),
@@ -54,6 +53,7 @@ impl ShardCommand {
             | Self::StartTallies
             | Self::SetContainers(_)
             | Self::Purge(_)
+            | Self::Erasure(_)
             | Self::Compare
             | Self::Split(_)
             | Self::FenceSchemas { .. }

@@ -17,10 +17,13 @@ const CLAIMS_SINCE: u32 = Feature::TypedJson.generation();
 const WORDS_SINCE: u32 = Feature::Unicode18Words.generation();
 
 /// The oldest current format of an index on the values of metadata.
-const METADATA_SINCE: u32 = Feature::ExhaustiveIndexes.generation();
+const METADATA_SINCE: u32 = EXHAUSTIVE_FORMAT;
 
 /// The oldest current format of a segment of columns.
 const COLUMNS_SINCE: u32 = Feature::TypedJson.generation();
+
+/// The generation that [`IndexFormat::is_exhaustive`] stands for.
+const EXHAUSTIVE_FORMAT: u32 = 13;
 
 /// The first generation that formats record. Earlier indexes have flags instead.
 pub const FIRST_RECORDED_FORMAT: u32 = Feature::TypedJson.generation();
@@ -119,7 +122,7 @@ impl IndexFormat {
             Entries::Metadata => METADATA_SINCE,
             Entries::MetadataWords => WORDS_SINCE.max(METADATA_SINCE),
         };
-        let flagged = if self.is_exhaustive { Feature::ExhaustiveIndexes.generation() } else { 0 };
+        let flagged = if self.is_exhaustive { EXHAUSTIVE_FORMAT } else { 0 };
         self.generation.max(flagged) >= since
     }
 
