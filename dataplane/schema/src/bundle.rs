@@ -123,15 +123,6 @@ impl Bundle {
         Ok(Self { roots, sources: sources.into_texts() })
     }
 
-    /// Whether it has something that release 0.5 cannot compile: a DTD, ignored checks, large code lists, or a relative name that
-    /// a catalog maps.
-    #[must_use]
-    pub fn has_additions(&self) -> bool {
-        let mut frozen = |uri: &str| self.read(uri);
-        let mut sources = Sources::new(&mut frozen);
-        self.roots.load(&mut sources).is_err() || sources.has_additions || !self.roots.ignored.is_empty()
-    }
-
     /// Rejects Schematron rules that compute the name of a document that cannot be in the bundle, and so would fail for every
     /// document that reaches them. This is not part of compiling, because stored bundles may have such rules.
     pub fn check_computed_references(&self) -> Result<(), SchemaError> {

@@ -30,8 +30,6 @@ pub(crate) struct Sources<'a> {
     has_mapped: bool,
     /// The main document of the schema that is being loaded. Its catalogs apply after those of the referring document.
     main: String,
-    /// Something has been loaded that release 0.5 would reject.
-    pub(crate) has_additions: bool,
 }
 
 pub(crate) fn scheme(uri: &str) -> Option<&str> {
@@ -73,7 +71,6 @@ impl<'a> Sources<'a> {
             unfrozen_catalogs: Vec::new(),
             has_mapped: false,
             main: String::new(),
-            has_additions: false,
         }
     }
 
@@ -158,7 +155,6 @@ impl<'a> Sources<'a> {
             let message = format!("the documents {what} exceed {} MiB in total; remove what is not needed", max >> 20);
             return Err(SchemaError::new(uri, None, SchemaError::LIMIT, message));
         }
-        self.has_additions |= self.schema_bytes + self.list_bytes > BUNDLE_BYTES_MAX;
         Ok(())
     }
 
@@ -177,11 +173,7 @@ impl<'a> Sources<'a> {
     pub(crate) fn locate(&mut self, from: &Element, reference: &str) -> Result<String, SchemaError> {
         let uri = match resolve(from.uri(), reference) {
             Some(uri) if self.texts.contains_key(&uri) || self.peek(&uri).is_some() => uri,
-            Some(missing) => {
-                let copy = self.mapped(from.uri(), &missing).ok().flatten();
-                self.has_additions |= copy.is_some();
-                copy.unwrap_or(missing)
-            }
+            Some(missing) => self.mapped(from.uri(), &missing).ok().flatten().unwrap_or(missing),
             None => self
                 .mapped(from.uri(), reference)?
                 .ok_or_else(|| from.error(SchemaError::UNAVAILABLE, outside(reference)))?,

@@ -86,8 +86,6 @@ fn a_relative_name_that_does_not_exist_is_looked_up_too() {
     let entries = catalog("<uri name='base.rng' uri='std/base.rng'/>");
     let others = [("catalog.xml", entries.as_str()), ("std/base.rng", &base)];
     finds(&compile(&main, &others).unwrap(), "<a/>", "");
-    assert!(gather(Roots::default(), main.as_bytes(), &others).unwrap().has_additions());
-    assert!(!gather(Roots::default(), main.as_bytes(), &[others[0], ("base.rng", &base)]).unwrap().has_additions());
 }
 
 #[test]

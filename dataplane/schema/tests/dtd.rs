@@ -14,7 +14,6 @@ fn compile(dtd: &str, others: &[(&str, &str)]) -> Result<Validator, SchemaError>
         let file = files.iter().find(|(name, _)| wanted.strip_prefix(HOME) == Some(name));
         Ok(file.ok_or("it does not exist")?.1.into())
     })?;
-    assert!(bundle.has_additions());
     Validator::compile(&bundle)
 }
 

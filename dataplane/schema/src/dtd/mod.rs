@@ -118,7 +118,6 @@ pub(crate) struct Dtd {
 
 /// Reads the files of a DTD, and adds them to the sources.
 pub(crate) fn load(uri: &str, sources: &mut Sources<'_>) -> Result<(ExternalSubset, Vec<Declaration>), SchemaError> {
-    sources.has_additions = true;
     let sources = RefCell::new(sources.of_schema(uri));
     // The parser learns only that a file is not available.
     let failure = RefCell::new(None);
