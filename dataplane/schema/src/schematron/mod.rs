@@ -3,12 +3,12 @@
 //! ```text
 //!  outline (inclusions) ─► rules (phases, patterns, assertions) ─► writer (stylesheet) ─► run
 //!                           ├─ contexts (the nodes to visit)        └─ documents (what is frozen)
-//!                           └─ xslt (variables, messages, embedded XSLT) ─► lenient (invalid XSLT)
+//!                           └─ xslt (variables, messages, embedded XSLT) ─► migrations (invalid XSLT)
 //! ```
 
 mod contexts;
 mod documents;
-mod lenient;
+mod migrations;
 mod outline;
 mod rules;
 mod run;

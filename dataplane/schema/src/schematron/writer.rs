@@ -48,7 +48,7 @@ pub(super) struct Writer<'a, 'l> {
     pub(super) parameters: HashMap<String, String>,
     /// Whether embedded XSLT may invoke templates.
     pub(super) needs_templates: bool,
-    /// Whether embedded XSLT is reduced to what [`super::lenient`] understands.
+    /// Whether embedded XSLT is reduced to what [`super::migrations`] understands.
     pub(super) is_lenient: bool,
 }
 

@@ -1,6 +1,6 @@
-//! A second reading of embedded XSLT that does not compile.
+//! Decode: a second, lenient reading of embedded XSLT that does not compile.
 //!
-//! Version 0.4.0 understood a few instructions, and skipped whatever else they contained. Schemas that it accepted must
+//! Release 0.4.0 understood a few instructions, and skipped whatever else they contained. Schemas that it accepted must
 //! still compile, because a container with such a schema would otherwise reject every write.
 
 use super::documents::XSLT;
