@@ -2,9 +2,9 @@
 //!
 //! Such keys stay until no snapshot needs them. Without this, a queue would step over all its finished jobs to find the first one.
 
-use crate::inline_cover::is_retired;
 use crate::kv::{Cf, Scan, Snapshot};
 use crate::limits::{DEAD_KEYS_MIN, DEAD_RANGES_MAX};
+use crate::posting_values::is_retired;
 use phoenixmldb_types::Timestamp;
 use rangemap::RangeSet;
 use std::ops::Range;

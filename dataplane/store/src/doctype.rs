@@ -4,9 +4,6 @@
 //!  payload of such a block = 1 | empty prefix, namespace, a piece of the text          one name, and no events
 //!  text = nodes before the declaration | "standalone" if the document declares it | <!DOCTYPE …>
 //! ```
-//!
-//! The first releases read a table with a name that nothing uses, and no events. So they can replicate and read documents
-//! with such blocks, and give them out without the declaration.
 
 use crate::block;
 use crate::codec::{Reader, Writer};
@@ -116,7 +113,6 @@ mod tests {
         assert!(apart.to_tree(None).unwrap().is_id(2));
     }
 
-    /// What the first releases do with every block.
     #[test]
     fn a_block_with_a_doctype_has_no_events() {
         let document = encode("<!DOCTYPE a [<!ENTITY e 'x'>]><a>&e;</a>");

@@ -10,7 +10,7 @@
 //! numbers of a shared dictionary: log entries carry blocks, and replicas must not depend on each other's dictionaries.
 //!
 //! An attribute that holds IDs of elements has an entry of its own in the table, and the last entry lists the numbers of
-//! such names. The first releases, which do not know this, read the same attribute without that property.
+//! such names.
 
 use crate::block::{self, DecodeError};
 use crate::codec::{Reader, Writer};
@@ -342,7 +342,7 @@ mod tests {
             let document = EncodedDocument::from_text(columns[0].as_bytes(), &ParseOptions::default()).unwrap();
             let (content, doctype) = crate::doctype::split(&document.blocks);
             assert_eq!(hex::encode(content.concat()), columns[1], "{line}");
-            // The first release did not keep it.
+            // Only some lines list the blocks of the declaration.
             if let Some(bytes) = columns.get(2) {
                 assert_eq!(hex::encode(doctype.concat()), *bytes, "{line}");
             }

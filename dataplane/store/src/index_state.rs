@@ -10,11 +10,11 @@
 //! Containers whose indexes have not changed since they were created have no such state, and their indexes are complete.
 
 use crate::codec::{Reader, Writer};
-use crate::inline_cover::{self, put_entries};
 use crate::keyspace::{self, FORMAT};
 use crate::kv::{Cf, KvError, Overlay, Snapshot};
 use crate::mvcc::{self, Record, VersionInfo};
 use crate::posting::{self, Attachment, Posting, Postings};
+use crate::posting_values::{self, put_entries};
 use crate::segments::IndexKeys;
 use crate::segments::journal::Journal;
 use crate::version_gc::unneeded_postings;
@@ -36,7 +36,7 @@ pub struct KnownIndex {
     pub journal: Option<Journal>,
 }
 
-/// The flags of an index in its encodings. Earlier releases know only the first.
+/// The flags of an index in its encodings.
 pub const OF_METADATA: u8 = 1;
 pub const SEGMENTED: u8 = 2;
 
@@ -226,7 +226,7 @@ pub fn replace_postings(
     overlay.put(Cf::Block, keyspace::block(document, version, posting::LABEL), posting::encode(&written));
     mvcc::detach(overlay, document, commit_ts, Attachment::Backfill)?;
     let old: BTreeSet<Posting> = known.entries.difference(&postings.entries).cloned().collect();
-    inline_cover::clear(overlay, document, old.iter(), None)?;
+    posting_values::clear(overlay, document, old.iter(), None)?;
     // The version now has its new entries, so that only other versions keep an old one.
     for posting in unneeded_postings(overlay, document, old, &[])? {
         overlay.delete(Cf::Index, posting.key(document));

@@ -6,7 +6,7 @@
 //! | `lock` | container (u64), name | transaction, deadline, version to publish |
 //! | `write` | container, name, commit timestamp in descending order | record of a version, see [`crate::mvcc`] |
 //! | `blk` | container, name, version (u64), label (u32) | one block |
-//! | `index` | container, index (u32), value, name | none, or a [copy of a cover](crate::inline_cover) |
+//! | `index` | container, index (u32), value, name | see [`crate::posting_values`] |
 //! | `index` | container, 0 (u32), attachment (u8), name, commit timestamp | see [`crate::posting::Attachment`] |
 //! | `index` | container, index (u32), part of a text index | see [`crate::segments`] |
 //! | `index` | container, 0 (u32), 255 (u8), part of the columns | see [`crate::columns`] |

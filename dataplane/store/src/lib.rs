@@ -29,7 +29,8 @@
 //! | `doctype` | the blocks with a document type declaration |
 //! | `block` | format and checksum of a block |
 //! | `metadata`, [`posting`] | the blocks with a document's metadata and with its index entries |
-//! | [`inline_cover`] | the values of postings: when they were retired, and the covers that release 0.4 writes |
+//! | [`posting_values`] | the values of postings: when they were retired |
+//! | [`migrations`] | what only the logs and data of earlier releases contain |
 //! | [`columns`] | whether a container has columns, and their journal |
 //! | [`segments`] | text indexes and columns, in immutable segments |
 //! | [`tally`] | the number and size of a container's documents |
@@ -58,18 +59,19 @@ mod doctype;
 pub mod document;
 pub mod encode;
 pub mod index_state;
-pub mod inline_cover;
-#[cfg(test)]
-mod inline_cover_test;
 pub mod keyspace;
 pub mod kv;
 pub mod limits;
 pub mod memory;
 mod metadata;
+pub mod migrations;
 pub mod mvcc;
 mod name_table;
 pub mod outline;
 pub mod posting;
+pub mod posting_values;
+#[cfg(test)]
+mod posting_values_test;
 pub mod projector;
 pub mod references;
 pub mod resident;

@@ -22,11 +22,12 @@ use crate::columns;
 use crate::content;
 use crate::document::EncodedDocument;
 use crate::index_state;
-use crate::inline_cover;
 use crate::keyspace;
 use crate::kv::{Caching, Cf, KvError, Overlay, Snapshot};
 use crate::metadata;
+use crate::migrations;
 use crate::posting::{self, Attachment, Posting, Postings};
+use crate::posting_values;
 use crate::references::BlockSource;
 use crate::tally::{self, Tally};
 use crate::upload::{self, Upload};
@@ -322,15 +323,15 @@ fn publish_after(
     }
     overlay.put(Cf::Write, keyspace::version(document, commit_ts), Record::Put(info.clone()).encode());
     if let Some(before) = before {
-        clear_inline_covers(overlay, document, before, &postings.entries, commit_ts)?;
+        retire_postings(overlay, document, before, &postings.entries, commit_ts)?;
     }
-    inline_cover::put_entries(overlay, document, commit_ts, &Postings { cover, ..postings }, true);
+    posting_values::put_entries(overlay, document, commit_ts, &Postings { cover, ..postings }, true);
     record_change(overlay, document, before, Some(&info))?;
     Ok(info)
 }
 
 /// Retires the postings of a version that is replaced at `commit_ts`, except those that are `rewritten` anyway.
-pub(crate) fn clear_inline_covers(
+pub(crate) fn retire_postings(
     overlay: &mut Overlay<'_>,
     document: &[u8],
     old: &VersionInfo,
@@ -341,19 +342,11 @@ pub(crate) fn clear_inline_covers(
     // These checks spare the writes to a container without indexes any lookup.
     let may_have_postings = old.blocks.iter().any(|(label, _)| *label == posting::LABEL)
         || index_state::get(overlay, shard, container)?.is_some();
-    if !may_have_postings {
-        return Ok(());
-    }
-    let has_cover = overlay.get(Cf::Index, &Attachment::Cover.key(document, old.commit_ts))?.is_some();
-    // Replicas of earlier releases would not retire the postings. Each of these shows that the shard has none.
-    if !has_cover
-        && overlay.get(Cf::Meta, &keyspace::retention(shard, container))?.is_none()
-        && columns::get(overlay, shard, container)?.is_none()
-    {
+    if !may_have_postings || !migrations::retires_postings(overlay, document, old.commit_ts)? {
         return Ok(());
     }
     let entries = postings(overlay, document, old)?.entries;
-    inline_cover::clear(overlay, document, entries.difference(rewritten), Some(commit_ts))
+    posting_values::clear(overlay, document, entries.difference(rewritten), Some(commit_ts))
 }
 
 /// The version under which the block with a version's index entries is stored, or would be: that of its content.
@@ -430,7 +423,7 @@ pub fn delete(
 ) -> Result<(), KvError> {
     let commit_ts = tombstone.commit_ts();
     overlay.put(Cf::Write, keyspace::version(document, commit_ts), tombstone.encode());
-    clear_inline_covers(overlay, document, before, &BTreeSet::new(), commit_ts)?;
+    retire_postings(overlay, document, before, &BTreeSet::new(), commit_ts)?;
     record_change(overlay, document, Some(before), None)
 }
 

@@ -85,7 +85,7 @@ impl Group {
     }
 }
 
-/// Something unusual about a document's values, which the values themselves do not show. Only covering indexes have marks.
+/// Something unusual about a document's values, which the values themselves do not show.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Mark {
@@ -103,7 +103,7 @@ pub enum Mark {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Attachment {
-    /// A copy of the indexed nodes, which only release 0.4 makes and reads.
+    /// See [`crate::migrations`].
     Cover = 0xF0,
     /// The [`Postings`] that index builds have added.
     Backfill = 0xF1,
@@ -384,7 +384,7 @@ pub struct Postings {
     pub entries: BTreeSet<Posting>,
     /// The entries are complete for the indexes that the container had at this index version.
     pub index_version: u64,
-    /// For covering indexes. Once the version is committed, it is stored as an [`Attachment`] instead.
+    /// See [`crate::migrations`]. Once the version is committed, it is stored as an [`Attachment`] instead.
     pub cover: Option<Vec<u8>>,
     /// Not part of any encoding.
     pub claims: BTreeSet<Claim>,
@@ -413,7 +413,7 @@ impl Postings {
 pub(crate) fn encode(postings: &Postings) -> Vec<u8> {
     let writer = Writer::with_capacity(256).varint(postings.entries.len() as u64);
     let writer = postings.entries.iter().fold(writer, |writer, posting| writer.bytes(&posting.0));
-    // Blocks of containers whose indexes never changed end here, as those of the first releases do.
+    // Blocks of containers whose indexes never changed end here.
     let writer = match &postings.cover {
         None if postings.index_version == 0 => writer,
         None => writer.u64(postings.index_version),

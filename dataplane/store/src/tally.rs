@@ -1,6 +1,6 @@
 //! The number and size of a container's documents on a shard, which every commit keeps up to date.
 //!
-//! A shard of an earlier release has no tallies until its leader has them counted once, see [`crate::mvcc::start_tallies`].
+//! A shard has no tallies until its leader has them counted once, see [`crate::mvcc::start_tallies`].
 
 use crate::codec::{Reader, Writer};
 use crate::keyspace::{self, FORMAT, MetaTag};

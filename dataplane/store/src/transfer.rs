@@ -5,11 +5,11 @@
 
 use crate::codec::{Reader, Writer};
 use crate::index_state::{self, IndexState};
-use crate::inline_cover;
 use crate::keyspace;
 use crate::kv::{Cf, KvError, Overlay, Snapshot};
 use crate::mvcc::{self, Record};
 use crate::posting::{self, Attachment, Postings};
+use crate::posting_values;
 use crate::segments::journal::Journal;
 use phoenixmldb_types::{ContainerId, IndexKey, ShardId, Timestamp};
 
@@ -61,9 +61,9 @@ impl CopiedVersion {
         let before = newest.and_then(Record::into_put);
         overlay.put(Cf::Write, keyspace::version(document, commit_ts), self.record.encode());
         if let Some(before) = &before {
-            mvcc::clear_inline_covers(overlay, document, before, &self.postings.entries, commit_ts)?;
+            mvcc::retire_postings(overlay, document, before, &self.postings.entries, commit_ts)?;
         }
-        inline_cover::put_entries(overlay, document, commit_ts, &self.postings, true);
+        posting_values::put_entries(overlay, document, commit_ts, &self.postings, true);
         if !self.backfill.is_empty() {
             overlay.put(Cf::Index, Attachment::Backfill.key(document, commit_ts), self.backfill.clone());
         }

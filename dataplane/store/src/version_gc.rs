@@ -16,7 +16,7 @@
 use crate::kv::{Cf, KvError, Overlay, Scan, Snapshot};
 use crate::mvcc::{self, Record, VersionInfo};
 use crate::posting::{Attachment, Posting};
-use crate::{inline_cover, keyspace};
+use crate::{keyspace, posting_values};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -233,9 +233,9 @@ fn remove_retired_postings(
     for posting in entries {
         let key = posting.key(document);
         let Some(value) = overlay.get(Cf::Index, &key)? else { continue };
-        if inline_cover::is_retired(&value, below) {
+        if posting_values::is_retired(&value, below) {
             overlay.delete(Cf::Index, key);
-        } else if !inline_cover::is_retired(&value, Timestamp::MAX) {
+        } else if !posting_values::is_retired(&value, Timestamp::MAX) {
             unretired.insert(posting);
         }
     }

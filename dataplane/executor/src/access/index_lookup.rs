@@ -16,7 +16,7 @@ use crate::shard_run::ShardRun;
 use phoenixmldb_store::dead_ranges::DeadRanges;
 use phoenixmldb_store::kv::Caching;
 use phoenixmldb_store::posting::{Mark, Posting};
-use phoenixmldb_store::{Cf, KvError, Snapshot, index_state, inline_cover, keyspace, posting};
+use phoenixmldb_store::{Cf, KvError, Snapshot, index_state, keyspace, posting, posting_values};
 use phoenixmldb_types::{DocumentName, Timestamp};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -130,7 +130,7 @@ fn documents(
     for range in ranges.all().iter().filter(|range| posting::kind_of_values(range).is_none()) {
         for pair in snapshot.scan(Cf::Index, [prefix, &range.start].concat()..[prefix, &range.end].concat()) {
             let (key, value) = pair?;
-            if !inline_cover::is_retired(&value, read_ts) {
+            if !posting_values::is_retired(&value, read_ts) {
                 names.push(posting::document_of(&key)?);
             }
             if names.len() > most {
@@ -151,7 +151,7 @@ fn documents(
         let posting = &key[prefix.len()..];
         let Some(range) = ranges.at_or_after(posting) else { break };
         let is_wanted = *range.start <= *posting;
-        let is_retired = inline_cover::is_retired(value, read_ts);
+        let is_retired = posting_values::is_retired(value, read_ts);
         if !(is_wanted && is_retired) {
             dead.end_run();
         } else if let Some(known) = dead.pass(key) {

@@ -66,7 +66,7 @@ impl Manifest {
             let numbers = [*documents, *removed, *inexact, *fill_ppm].map(u64::from);
             writer = numbers.into_iter().fold(writer.varint(*id), Writer::varint);
         }
-        // Earlier releases encode the manifest of an update again, and all replicas must store the same bytes.
+        // Nodes of the previous release encode the manifest of an update again, and all replicas must store the same bytes.
         if self.segments.iter().any(|segment| segment.format != ColumnFormat::default()) {
             writer = self.segments.iter().map(|segment| segment.format.0.into()).fold(writer, Writer::varint);
         }

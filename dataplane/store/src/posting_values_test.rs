@@ -5,7 +5,7 @@ use crate::index_state::{self, Addition, IndexState};
 use crate::memory::{MemoryKv, change};
 use crate::mvcc::{self, Record};
 use crate::posting::{self, Posting, Postings};
-use crate::{Cf, EncodedDocument, Kv, inline_cover, keyspace, version_gc};
+use crate::{Cf, EncodedDocument, Kv, keyspace, posting_values, version_gc};
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
 use phoenixmldb_xdm::ParseOptions;
 use proptest::prelude::*;
@@ -53,7 +53,9 @@ fn a_history_adds_no_candidates_and_leaves_no_postings_behind() {
     }
     let candidates = |at: u64| -> Vec<u8> {
         let stored = |value: u8| kv.snapshot().get(Cf::Index, &posting(value).key(&document)).unwrap();
-        (1..=4).filter(|value| stored(*value).is_some_and(|it| !inline_cover::is_retired(&it, Timestamp(at)))).collect()
+        (1..=4)
+            .filter(|value| stored(*value).is_some_and(|it| !posting_values::is_retired(&it, Timestamp(at))))
+            .collect()
     };
     assert_eq!(candidates(14), [4]);
     for (below, left) in [(12, &[1, 3, 4][..]), (13, &[1, 4]), (14, &[4])] {
@@ -96,7 +98,7 @@ proptest! {
                 let Some(info) = mvcc::record_at(&*view, &document, at).unwrap().and_then(Record::into_put) else { continue };
                 for posting in mvcc::postings(&*view, &document, &info).unwrap().entries {
                     let value = view.get(Cf::Index, &posting.key(&document)).unwrap().unwrap();
-                    prop_assert!(!inline_cover::is_retired(&value, at));
+                    prop_assert!(!posting_values::is_retired(&value, at));
                 }
             }
             if matches!(step, Step::Put) {
