@@ -81,7 +81,7 @@ impl SessionStamp {
         Ok(Self::new(session, sequence, reader.u64()?))
     }
 
-    /// Ends a record with the fingerprint. Without one, the record is the same as in earlier releases.
+    /// Ends a record with the fingerprint, if there is one.
     pub(crate) fn write_fingerprint(stamp: Option<Self>, writer: Writer) -> Writer {
         match stamp.and_then(|stamp| stamp.fingerprint) {
             None => writer,
@@ -103,7 +103,7 @@ impl SessionStamp {
         }
     }
 
-    /// Reads what [`Self::write_last`] wrote. Records from before there were stamps end here, which means the same.
+    /// Reads what [`Self::write_last`] wrote.
     pub(crate) fn read_last(reader: &mut Reader<'_>) -> Result<Option<Self>, KvError> {
         if reader.is_empty() { Ok(None) } else { Self::read(reader)?.read_fingerprint(reader).map(Some) }
     }

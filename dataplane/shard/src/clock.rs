@@ -14,6 +14,7 @@
 
 use crate::age::Gaps;
 use crate::limits::{CLOCK_AHEAD_MS_MAX, CLOCK_GAP_MS_MIN, CLOCK_JUMP_MS, CLOCK_WINDOW_MS, GRANT_MAX};
+use crate::migrations;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_types::Timestamp;
@@ -33,7 +34,7 @@ pub struct ClockState {
 const ENCODING: u8 = 1;
 
 impl ClockState {
-    /// The log entry that raises a replica to this state. Releases before 0.4.0 ignore what follows the bound.
+    /// The log entry that raises a replica to this state.
     #[must_use]
     pub fn to_command(&self) -> Vec<u8> {
         Writer::new().u8(ENCODING).u64(self.bound.0).u64(self.distorted_below.0).raw(&self.gaps.to_bytes()).finish()
@@ -44,7 +45,7 @@ impl ClockState {
         let mut reader = Reader::new("clock command", command);
         reader.version(ENCODING)?;
         let bound = Timestamp(reader.u64()?);
-        let distorted_below = if reader.is_empty() { Timestamp::ZERO } else { Timestamp(reader.u64()?) };
+        let distorted_below = migrations::read_distorted_below(&mut reader)?;
         self.raise(Self { bound, distorted_below, gaps: Gaps::from_bytes(reader.rest())? });
         Ok(())
     }
@@ -137,8 +138,7 @@ impl TimestampAllocator {
     }
 
     fn track_gaps(&mut self, now_ms: u64, ahead_ms: u64, monotonic: Duration) {
-        // Releases before 0.4.0 recorded no gaps. If they have left timestamps ahead of the clocks, there was a jump.
-        let unrecorded_ms = if self.state.gaps.is_empty() && ahead_ms > CLOCK_AHEAD_MS_MAX { ahead_ms } else { 0 };
+        let unrecorded_ms = migrations::unrecorded_gap_ms(&self.state.gaps, ahead_ms);
         let offset = offset_ms(now_ms, monotonic);
         let length_ms = match self.issued_offset_ms.replace(offset) {
             Some(last) => u64::try_from(offset.saturating_sub(last)).unwrap_or(0),
@@ -314,7 +314,7 @@ mod tests {
         let mut state = ClockState::default();
         let high = ClockState { bound: Timestamp(9), distorted_below: Timestamp(7), gaps: Gaps::default() };
         state.apply(&high.to_command()).unwrap();
-        // As releases before 0.4.0 write it.
+        // A command may end with its bound.
         state.apply(&[1, 0, 0, 0, 0, 0, 0, 0, 4]).unwrap();
         assert_eq!(state, high);
         assert!(state.apply(&[1, 2]).is_err());

@@ -106,7 +106,7 @@ pub enum ShardCommand {
 }
 
 impl ShardCommand {
-    /// The command with which a shard learns a list. Until a deleted container is retained, every release can apply it.
+    /// The command with which a shard learns a list. Until a deleted container is retained, the list has no revision.
     #[must_use]
     pub fn of_containers(list: ContainerList) -> Self {
         match list.revision {

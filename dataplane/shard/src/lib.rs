@@ -28,6 +28,7 @@
 //! | [`split`] | hands a shard's state over to new, smaller shards |
 //! | [`meta`] | timestamps and hash range of the shard itself |
 //! | `encoding` | fields that several encodings share |
+//! | `migrations` | what the logs and records of earlier releases lack |
 //! | [`limits`] | bounds |
 //!
 //! The leader checks a command before it proposes it, which only saves work: [`apply()`] checks everything again, on
@@ -49,6 +50,7 @@ mod features;
 pub mod indexes;
 pub mod limits;
 pub mod meta;
+mod migrations;
 pub mod outcome;
 pub mod purge;
 pub mod read;

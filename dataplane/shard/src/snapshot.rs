@@ -5,16 +5,13 @@
 //! are written, and writes them again if it was interrupted.
 
 use crate::limits::SNAPSHOT_CHUNK_BYTES;
+use crate::migrations::CHUNK_WITH_INDEXES;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_store::keyspace::{self, FORMAT, MetaTag};
 use phoenixmldb_store::{Batch, Cf, KvError, Snapshot};
 use phoenixmldb_types::ShardId;
 use phoenixmldb_types::planted::{self, Bug};
 use std::hash::Hasher;
-
-/// Marks chunks of a shard with indexes that were declared later. A replica of the first releases would not write to them, so it
-/// has to refuse the snapshot.
-const WITH_INDEXES: u8 = 2;
 
 /// Reads a shard chunk by chunk, and remembers the last key between two chunks.
 #[derive(Clone, Debug)]
@@ -34,8 +31,7 @@ impl SnapshotCursor {
     ///
     /// The log position is left out, because the receiver gets it from Raft with the snapshot.
     pub fn next_chunk(&mut self, snapshot: &dyn Snapshot) -> Result<Option<Vec<u8>>, KvError> {
-        let has_indexes = snapshot.scan(Cf::Meta, keyspace::all_indexes(self.shard)).next().transpose()?.is_some();
-        let mut writer = Writer::new().u8(if has_indexes { WITH_INDEXES } else { FORMAT });
+        let mut writer = Writer::new().u8(FORMAT);
         let mut bytes = 0;
         while let Some(&family) = Cf::ALL.get(self.family) {
             let mut range = keyspace::shard_range(self.shard);
@@ -64,7 +60,7 @@ impl SnapshotCursor {
 pub fn write_chunk(batch: &mut Batch, shard: ShardId, chunk: &[u8]) -> Result<(), KvError> {
     let mut reader = Reader::new("snapshot chunk", chunk);
     match reader.u8()? {
-        FORMAT | WITH_INDEXES => {}
+        FORMAT | CHUNK_WITH_INDEXES => {}
         other => return Err(KvError::damaged("snapshot chunk", format!("unknown format {other}"))),
     }
     while !reader.is_empty() {

@@ -29,7 +29,7 @@ pub fn content(stored: &[u8]) -> &[u8] {
     split(stored).map_or(stored, |(_, content)| content)
 }
 
-/// A result of an earlier release has no label, and may quote any container.
+/// A result without a label may quote any container.
 pub(crate) fn may_quote(stored: &[u8], is_purged: impl Fn(ContainerId) -> bool) -> bool {
     !stored.is_empty() && split(stored).is_none_or(|(containers, _)| containers.into_iter().any(is_purged))
 }

@@ -32,7 +32,7 @@ pub struct ReadSet {
     pub documents: Vec<(ContainerId, DocumentName)>,
     /// Containers that were read as a whole.
     pub containers: Vec<ContainerId>,
-    /// Folders that were read as a whole. Earlier releases know only containers.
+    /// Folders that were read as a whole.
     pub folders: Vec<NameRange>,
 }
 

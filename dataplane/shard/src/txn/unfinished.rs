@@ -7,6 +7,7 @@
 
 use crate::limits::FORGOTTEN_ENTRIES_MAX;
 use crate::meta::put_timestamp;
+use crate::migrations;
 use crate::txn::record::{ParticipantState, status, watermark};
 use crate::txn::status::TxnStatus;
 use phoenixmldb_store::codec::Reader;
@@ -36,8 +37,7 @@ pub fn list(snapshot: &dyn Snapshot, shard: ShardId, limit: usize) -> Result<Vec
             let (key, value) = pair?;
             let mut reader = Reader::new("mark", &value);
             reader.version(FORMAT)?;
-            // The first releases marked only records, which are on their anchors, and did not name the anchor.
-            let anchor = if reader.is_empty() { shard } else { ShardId(reader.u32()?) };
+            let anchor = migrations::read_anchor(&mut reader, shard)?;
             let txn = TxnId { anchor, start_ts: keyspace::parse_transaction(&key)? };
             let (status, participants) = status(snapshot, shard, txn)?;
             let is_promised = ParticipantState::load(snapshot, shard, txn)?.is_some_and(|state| !state.is_finished());
@@ -70,8 +70,7 @@ pub(crate) fn forget(overlay: &mut Overlay<'_>, shard: ShardId, below: Timestamp
         for (count, pair) in scan.enumerate() {
             let (key, value) = pair?;
             let start_ts = keyspace::parse_transaction(&key)?;
-            // The first releases did not mark shards that have only prepared.
-            let is_unfinished = part == TxnPart::Participant && !ParticipantState::decode(&value)?.is_finished();
+            let is_unfinished = part == TxnPart::Participant && migrations::is_unfinished_without_mark(&value)?;
             if is_unfinished || count == FORGOTTEN_ENTRIES_MAX {
                 reached = start_ts;
                 break;
