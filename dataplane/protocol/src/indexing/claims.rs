@@ -147,11 +147,9 @@ impl PartValues {
         let if_fit = |identity: Result<Option<Identity>, Unfit>| identity.or(Ok(None));
         match (json, node.structure) {
             (Some(JsonValue::Null), _) => {}
-            _ if self.is_outdated && is_item => {}
-            (Some(JsonValue::Array | JsonValue::Object), _) if self.is_outdated => {
-                self.insert(if_fit(outdated_identity(self.value_type, text)), shown, at, locate);
+            _ if self.is_outdated => {
+                self.insert(outdated_identity(self.value_type, text, json, is_item), shown, at, locate)
             }
-            _ if self.is_outdated => self.insert(outdated_identity(self.value_type, text), shown, at, locate),
             (Some(JsonValue::Array), _) => {}
             (Some(JsonValue::Object), digest) => {
                 let digest = digest.filter(|_| self.value_type == IndexType::String).ok_or(Unfit);
