@@ -16,7 +16,7 @@ pub enum IndexChange {
         definition: IndexDefinition,
         /// Accept an index of this name with the same definition.
         if_not_exists: bool,
-        /// [`LAST_WORDS_VERSION`], unless an earlier release has written the command.
+        /// See [`LAST_WORDS_VERSION`].
         #[serde(default, skip_serializing_if = "crate::migrations::is_zero")]
         words_version: u32,
     },
@@ -31,7 +31,7 @@ pub enum IndexChange {
     Rebuild {
         /// What it is called.
         name: Option<String>,
-        /// [`LAST_WORDS_VERSION`], unless an earlier release has written the command.
+        /// See [`LAST_WORDS_VERSION`].
         #[serde(default, skip_serializing_if = "crate::migrations::is_zero")]
         words_version: u32,
         /// Set when a node converts an outdated index: the key of that index. The node's copy of the map may be old,
@@ -47,7 +47,7 @@ pub enum IndexChange {
         wanted: Vec<IndexDefinition>,
         /// Automatic indexes that queries have needed.
         used: Vec<IndexKey>,
-        /// [`LAST_WORDS_VERSION`], unless an earlier release has written the command.
+        /// See [`LAST_WORDS_VERSION`].
         words_version: u32,
     },
     /// The control leader counts an hour of operation, and drops automatic indexes that are unused or redundant.
@@ -107,8 +107,8 @@ pub struct IndexChanges {
     /// Indexes that the container was created with and has lost.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub dropped: Vec<IndexKey>,
-    /// Outdated indexes that were being rebuilt before generation 15. They are no longer listed, but writes maintain them until their
-    /// successors are complete, because nodes of earlier releases read them.
+    /// Outdated indexes that are no longer listed. Writes maintain them until their successors are complete, because nodes of the
+    /// previous release read them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub replaced: Vec<DeclaredIndex>,
     /// Automatic indexes that users have dropped, the oldest first.

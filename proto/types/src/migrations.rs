@@ -1,4 +1,4 @@
-//! The formats of indexes, value directories and columns, and which of them are current.
+//! What earlier releases have stored: the formats of indexes, value directories and columns, single splits, and names.
 //!
 //! A format is the [cluster generation](crate::generation) in which the data was begun, because every node that has written to it
 //! since has at least that generation. To change what such data contains, raise [`GENERATION`] and the matching constant below.
@@ -28,7 +28,8 @@ const EXHAUSTIVE_FORMAT: u32 = 13;
 /// The first generation that formats record. Earlier indexes have flags instead.
 pub const FIRST_RECORDED_FORMAT: u32 = Feature::TypedJson.generation();
 
-/// The tokenizer of releases 0.5.0 and 0.6.0. Commands name it because their controllers store it with a text index.
+/// The tokenizer of releases 0.5.0 and 0.6.0. Commands name it because controllers of 0.6.0 store it with a text index. Logs may
+/// have commands with a lower number.
 pub const LAST_WORDS_VERSION: u32 = 4;
 
 /// Completes "the index is" or "the columns are" in messages.
@@ -151,6 +152,35 @@ impl ColumnFormat {
     #[must_use]
     pub const fn is_current(self) -> bool {
         self.0 >= COLUMNS_SINCE
+    }
+}
+
+/// Whether a name has only the characters that the first releases allowed. They stored such names as they were typed, and macOS
+/// takes Korean syllables apart, so composing them would lose documents.
+pub(crate) fn is_stored_as_typed(name: &str) -> bool {
+    name.chars().all(|c| c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | '/'))
+}
+
+/// Encodes the only element of a list without the list. Releases before 0.6.0 had one split at a time, and stored it so.
+pub(crate) mod one_or_many {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Encoded<T> {
+        Many(Vec<T>),
+        One(T),
+    }
+
+    pub(crate) fn serialize<T: Serialize, S: Serializer>(list: &[T], to: S) -> Result<S::Ok, S::Error> {
+        if let [only] = list { only.serialize(to) } else { list.serialize(to) }
+    }
+
+    pub(crate) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<Vec<T>, D::Error> {
+        Ok(match Encoded::deserialize(from)? {
+            Encoded::Many(list) => list,
+            Encoded::One(only) => vec![only],
+        })
     }
 }
 

@@ -4,6 +4,7 @@
 //! Every error contains the rule, so that nobody has to look it up.
 
 use crate::limits::{CONTAINER_NAME_BYTES_MAX, DOCUMENT_NAME_BYTES_MAX};
+use crate::migrations::is_stored_as_typed;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::fmt;
@@ -126,15 +127,10 @@ pub struct ContainerName(String);
 /// Names sort by code points, and queries see the documents of a container in this order.
 ///
 /// Letters with marks are composed (Unicode's normal form C), because the same name typed on two systems has to be one
-/// name. The exception are [plain](Self::is_plain) names, which the first releases stored as they were typed.
+/// name. Names that have only letters, digits, `-`, `_`, `.` and `/` stay as they were typed.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Debug)]
 #[serde(try_from = "String", into = "String")]
 pub struct DocumentName(String);
-
-/// All that the first releases accept in a name.
-fn is_plain_char(c: char) -> bool {
-    c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | '/')
-}
 
 /// Signs that addresses, file systems or shells read as something else.
 const RESERVED: [char; 7] = ['#', '?', '*', '<', '>', '|', '\\'];
@@ -203,7 +199,7 @@ impl DocumentName {
     /// never valid.
     pub fn parse(text: &str) -> Result<Self, NameError> {
         let refuse = |rule| Err(NameError::Document { text: text.to_owned(), rule });
-        let is_plain = text.chars().all(is_plain_char);
+        let is_plain = is_stored_as_typed(text);
         let name = if is_plain { Cow::Borrowed(text) } else { composed(text) };
         if name.is_empty() || name.len() > DOCUMENT_NAME_BYTES_MAX {
             return refuse("it must be 1 to 1024 bytes long");
@@ -259,18 +255,11 @@ impl DocumentName {
         Self(shortened(&composed(&near)))
     }
 
-    /// The same name with composed letters, if it is another one. Only plain names can be: the first releases stored
-    /// them as they were typed, and macOS takes Korean syllables apart.
+    /// The same name with composed letters, if it is another one. It can be only if [`Self::parse`] has left it as it was typed.
     #[must_use]
     pub fn in_normal_form(&self) -> Option<Self> {
         let composed = composed(&self.0);
         (*composed != *self.0).then(|| Self(composed.into_owned()))
-    }
-
-    /// Whether the name has only letters, digits, `-`, `_`, `.` and `/`. The first release allowed no other names.
-    #[must_use]
-    pub fn is_plain(&self) -> bool {
-        self.0.chars().all(is_plain_char)
     }
 }
 
@@ -358,9 +347,8 @@ mod tests {
         let parse = |text| DocumentName::parse(text).unwrap();
         assert_eq!(parse("re\u{301}sume\u{301}.xml"), parse("r\u{E9}sum\u{E9}.xml"));
         assert_eq!(parse("\u{1112}\u{1161}\u{11AB} 1"), parse("\u{D55C} 1"));
-        // The first releases stored this name as it is.
         let apart = parse("\u{1112}\u{1161}\u{11AB}");
-        assert!(apart.is_plain() && apart.as_str().len() == 9);
+        assert_eq!(apart.as_str().len(), 9, "it stays as it was typed");
         assert_eq!(apart.in_normal_form(), Some(parse("\u{D55C}")));
         assert_eq!(parse("\u{D55C}").in_normal_form(), None);
     }

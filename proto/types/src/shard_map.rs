@@ -131,30 +131,6 @@ pub struct Split {
     pub is_canceled: bool,
 }
 
-/// Encodes a single split as an object, which is all that releases before 0.6.0 can read.
-mod one_or_many {
-    use super::Split;
-    use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Encoded {
-        Many(Vec<Split>),
-        One(Split),
-    }
-
-    pub(super) fn serialize<S: Serializer>(splits: &[Split], to: S) -> Result<S::Ok, S::Error> {
-        if let [only] = splits { only.serialize(to) } else { splits.serialize(to) }
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Split>, D::Error> {
-        Ok(match Encoded::deserialize(from)? {
-            Encoded::Many(splits) => splits,
-            Encoded::One(split) => vec![split],
-        })
-    }
-}
-
 /// The timestamp oracle has lost its majority for good, and was restarted from one replica.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Debug)]
 pub struct ClockRestart {
@@ -198,7 +174,7 @@ pub struct ShardMap {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub alone: BTreeMap<ShardId, Epoch>,
     /// The splits in progress, oldest first.
-    #[serde(default, rename = "split", with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, rename = "split", with = "crate::migrations::one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub splits: Vec<Split>,
     /// Shards that have been split, with the hashes that they had.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
