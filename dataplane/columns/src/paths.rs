@@ -79,7 +79,7 @@ impl Paths {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut writer = Writer::new().varint(self.all[0].rows.into());
         writer = write_documents(write_documents(writer, &self.json), &self.irregular);
-        // A segment of irregular documents alone is readable by every release.
+        // Irregular documents have no columns to which IDs could apply.
         if self.all.len() > 1 {
             writer = write_documents(writer.u8(EXTENSION), &self.declaring_ids);
         }

@@ -32,7 +32,7 @@ fn shredded(documents: &[&str]) -> EncodedParts {
 #[test]
 fn the_format_is_stable() {
     let documents = ["<o><t>7</t></o>", "<o><t>5</t><t>7</t></o>"];
-    assert_eq!(shredded(&[]).0[&[3, 0, 0]], [0, 0, 0], "every release reads a segment without paths");
+    assert_eq!(shredded(&[]).0[&[3, 0, 0]], [0, 0, 0], "a segment without paths has no extension");
     let parts = shredded(&documents);
     let expected: [([u8; 3], &[u8]); 6] = [
         ([0, 0, 1], &[1, 1, b'7', 1, 3, 1, 0]),

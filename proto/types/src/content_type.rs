@@ -1,7 +1,7 @@
 //! The media type with which an XML or JSON document is served, such as `image/svg+xml`.
 //!
-//! It usually follows from the extension of the name. Any other type is an ordinary metadata value, so that every
-//! release replicates, exports and backs it up, and most documents need nothing stored at all.
+//! It usually follows from the extension of the name. Any other type is an ordinary metadata value, so that it
+//! is replicated, exported and backed up like one, and most documents need nothing stored at all.
 
 use crate::{MediaType, Metadata};
 

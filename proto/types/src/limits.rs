@@ -68,8 +68,8 @@ pub const DOCUMENT_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// each version lists its 65,536 blocks.
 pub const STREAMED_DOCUMENT_BYTES_MAX: usize = 1024 * 1024 * 1024;
 
-/// Largest text of a document that is restored, in bytes: escaping makes up to six bytes of one, and earlier releases
-/// limited only the text of the put.
+/// Largest text of a document that is restored, in bytes: escaping makes up to six bytes of one, and a backup may
+/// have a document that was within the limit only before escaping.
 pub const RESTORED_DOCUMENT_BYTES_MAX: usize = 8 * STREAMED_DOCUMENT_BYTES_MAX;
 
 /// Text in one message of such a stream, in bytes: gRPC clients of most languages take up to 4 MiB.

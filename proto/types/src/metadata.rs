@@ -3,9 +3,8 @@
 //! A key is a word, such as `status`, or a word with a namespace, such as `billing:status`. These are two different
 //! keys.
 //!
-//! A value is text. It may have only characters that XML allows, because queries put values into XML. The first
-//! releases did not check this. Values from that time stay as they are, and readers see U+FFFD in place of each
-//! character that XML does not allow.
+//! A value is text. It may have only characters that XML allows, because queries put values into XML. Values that are
+//! [already stored](Metadata::stored) may have others, and readers see U+FFFD in place of each.
 
 use crate::limits::METADATA_KEY_BYTES_MAX;
 use crate::name::NameError;

@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_single_split_is_encoded_as_earlier_releases_expect() {
+    fn a_single_split_is_encoded_without_a_list() {
         let mut map = map(2);
         for (parent, start) in [(0, r#""split":{"parent":0"#), (1, r#""split":[{"parent":0"#)] {
             assert!(map.begin_split(ShardId(parent), 2));

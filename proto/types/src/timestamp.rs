@@ -30,8 +30,8 @@ impl Timestamp {
         if ms > Self::MAX.ms() { Self::MAX } else { Self(Self::from_ms(ms).0 | Self::LOGICAL_MAX) }
     }
 
-    /// Whether this is the first or last timestamp of a millisecond. Those are computed from a time of day, and not
-    /// issued by the oracle, except by releases before 0.4.0.
+    /// Whether this is the first or last timestamp of a millisecond. Those are computed from a time of day. The
+    /// oracle does not issue them, although old versions of documents may have them.
     #[must_use]
     pub const fn is_time_of_day(self) -> bool {
         matches!(self.logical(), 0 | Self::LOGICAL_MAX)

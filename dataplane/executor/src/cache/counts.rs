@@ -1,7 +1,7 @@
 //! Counts the documents of a container at a timestamp, from the tally that the shard stores or from an earlier count.
 //!
 //! Either is corrected by the few commits between its timestamp and the reader's. Earlier counts serve readers far in the past,
-//! and shards that store no tallies because an upgrade is not complete. A count at a timestamp never changes: a reader waits
+//! and shards whose tallies are not counted yet. A count at a timestamp never changes: a reader waits
 //! until nothing can commit at or below its timestamp any more.
 
 use super::container::{CacheEntry, ContainerCache, HeapSize};

@@ -22,8 +22,8 @@ struct Fetch {
     documents: tokio::sync::Mutex<Option<std::result::Result<Sequence, CoordinatorError>>>,
 }
 
-/// The containers that running requests have fetched. An earlier release sends one request per shard, and they all
-/// need the same ones.
+/// The containers that running requests have fetched. When a node fails, its shards are retried with one request each,
+/// and they all need the same ones.
 #[derive(Default)]
 pub(crate) struct Fetches(Mutex<Vec<Weak<Fetch>>>);
 

@@ -119,7 +119,7 @@ impl AutomaticIndexes {
             self.used.lock().entry(container.id).or_default().extend(answering);
             return None;
         }
-        // Columns serve the values of nodes. Indexes that earlier releases have made for them stay while they are used.
+        // Columns serve the values of nodes. Automatic indexes that exist for them stay while they are used.
         let definition = definition_for(candidate.examples.first().filter(|example| !example.is_of_node_values())?)?;
         (candidate.uses >= AUTOMATIC_INDEX_USES_MIN && container.admits_automatic_index(&definition))
             .then_some(definition)

@@ -47,8 +47,7 @@ impl Replicas {
         }
     }
 
-    /// Removes the blocks of uploads whose coordinators have gone. Proposes nothing on a shard that has had no upload, where replicas
-    /// may be of an older release.
+    /// Removes the blocks of uploads whose coordinators have gone.
     async fn forget_uploads(
         &self,
         shard: ShardId,
