@@ -6,12 +6,13 @@
 //! indexes, shared blocks, a stored module, a user, and a full and an incremental backup. That of bd79c76 adds a binary
 //! document, imported CSV rows, a renamed container and a stored endpoint. That of ea7ccefd is a separate, smaller set with
 //! a split shard, history, expiry, a schema, and the incomplete indexes that [`REPAIRED`] describes. That of 8a11daa7 is another
-//! small set, with a RELAX NG schema, a purged document and a deleted container that is retained. That of 39c1baf9 has JSON arrays,
-//! Booleans and objects in columns and under local, compound, global and unique indexes, also in a deleted container.
+//! small set, with a RELAX NG schema, a purged document and a deleted container that is retained; its backups are of a larger set.
+//! That of 39c1baf9 has JSON arrays, Booleans and objects in columns and under local, compound, global and unique indexes, also in a
+//! deleted container.
 
 use crate::shared::{Servers, step, texts};
-use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::Consistency;
+use phoenixmldb_client::{Client, ClientError};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, ok, turn, until, until_copies_are_equal};
 use phoenixmldb_local::LocalCluster;
 use phoenixmldb_types::Code;
@@ -24,34 +25,76 @@ use tempfile::TempDir;
 /// What a release has left, and the nodes that open it.
 struct Release {
     files: PathBuf,
+    /// Lines with a result, a tab, and its query.
+    queries: String,
     cluster: LocalCluster,
     folder: TempDir,
 }
 
 impl Release {
-    /// The nodes do not run yet.
+    /// The nodes do not run yet. They will hold the upgrade, so nothing is rebuilt before it is finalized.
     fn unpack(commit: &str) -> Self {
         let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(commit);
         let folder = tempfile::tempdir().unwrap();
         let archive = files.join("data.tar.gz");
         drop(ok(&Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).output().unwrap()));
         let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-        cluster.nodes.iter_mut().for_each(|node| node.set_arg("--cluster-id", "compat"));
-        Self { files, cluster, folder }
+        for node in &mut cluster.nodes {
+            node.set_arg("--cluster-id", "compat");
+            node.set_variable("PHOENIXMLDB_HOLD_GENERATION", "true");
+        }
+        let queries = std::fs::read_to_string(files.join("queries.tsv")).unwrap();
+        Self { files, queries, cluster, folder }
     }
 
     fn identity(&self, node: &str) -> String {
         std::fs::read_to_string(self.folder.path().join(node).join("node.json")).unwrap()
     }
 
+    /// Compares the results of queries with those of the release. Error: a query has failed.
+    async fn check_queries(&self, client: &Client, when: &str) -> Result<(), ClientError> {
+        for line in self.queries.lines() {
+            let (expected, query) = line.split_once('\t').unwrap();
+            let items = client.query(query).await?.items;
+            assert_eq!(Vec::from_iter(items.into_iter().map(|item| item.text)).join(" "), expected, "{when}: {query}");
+        }
+        Ok(())
+    }
+
+    /// Starts the nodes that do not run yet, finalizes the upgrade, and kills a node as the rebuild begins. Compares the results of
+    /// queries throughout.
+    async fn check_rebuild(&mut self) -> Client {
+        // A cluster that has no generation cannot be held, so a majority first takes it to the baseline.
+        self.cluster.nodes[..2].iter_mut().filter(|node| node.pid().is_none()).for_each(|node| node.start().unwrap());
+        until_baseline(&client(self.cluster.endpoints())).await;
+        let all = formed(&mut self.cluster).await;
+        let indexes = all.list_indexes("orders").await.unwrap();
+        assert!(indexes.iter().any(|index| index.outdated), "{indexes:?}");
+        self.check_queries(&all, "before the rebuild").await.unwrap();
+
+        drop(ok(&cli(&self.cluster.endpoints(), &["finalize", "--yes"])));
+        self.cluster.nodes[2].kill().unwrap();
+        until("two nodes have begun the rebuild", || async {
+            self.check_queries(&all, "without the third node").await.is_ok()
+                && all.list_indexes("orders").await.is_ok_and(|indexes| indexes.iter().all(|index| !index.outdated))
+        })
+        .await;
+        let all = formed(&mut self.cluster).await;
+        until("the rebuild has ended", || async {
+            self.check_queries(&all, "during the rebuild").await.unwrap();
+            !is_migrating(&all).await
+        })
+        .await;
+        let indexes = all.list_indexes("orders").await.unwrap();
+        assert!(indexes.iter().all(|index| index.state == "complete" && !index.outdated), "{indexes:?}");
+        all
+    }
+
     /// Compares the documents and the results of queries with those of the release, and changes a document.
     async fn check_data(&self, client: &Client) {
         let at = self.cluster.endpoints();
         check_export(&at, &self.files, &self.folder.path().join("exported"));
-        for line in std::fs::read_to_string(self.files.join("queries.tsv")).unwrap().lines() {
-            let (expected, query) = line.split_once('\t').unwrap();
-            assert_eq!(ok(&cli(&at, &["query", query])).trim(), expected, "{query}");
-        }
+        self.check_queries(client, "after the rebuild").await.unwrap();
         until("every data directory is marked as upgraded", || async {
             let marks = [r#""format": 2"#.to_owned(), format!(r#""generation": {GENERATION}"#)];
             self.cluster.nodes.iter().all(|node| marks.iter().all(|mark| self.identity(&node.name).contains(mark)))
@@ -94,21 +137,13 @@ fn check_export(at: &[String], released: &Path, into: &Path) {
 async fn data_of_the_first_release_opens_whole() {
     let _turn = turn().await;
     let mut release = Release::unpack("9d9188e");
-    let client = formed(&mut release.cluster).await;
+    let client = release.check_rebuild().await;
     let at = release.cluster.endpoints();
-    check_export(&at, &release.files, &release.folder.path().join("exported"));
-    let expected = std::fs::read_to_string(release.files.join("exported.sha256")).unwrap();
-    for container in ["orders", "customers", "products"] {
-        let files = expected.lines().filter(|line| line.contains(&format!("./{container}/"))).count();
-        let counted = texts(&client, &format!("count(collection('{container}'))")).await;
-        assert_eq!(counted, [files.to_string()], "documents of {container}");
-    }
     let metadata = ok(&cli(&at, &["metadata", "get", "orders", "o0001.xml"]));
     assert!(metadata.contains("billing:who") && metadata.contains("anna"), "{metadata}");
     assert!(metadata.contains("status") && metadata.contains("paid"), "{metadata}");
 
-    // The data can be changed too, and all copies stay equal.
-    client.put_document("orders", "o0001.xml", "<order><total>1</total></order>").await.unwrap();
+    release.check_data(&client).await;
     let changed = client.get_document("orders", "o0001.xml", Consistency::Strong).await.unwrap();
     assert_eq!(&changed.content[..], b"<order><total>1</total></order>");
     let checked = ok(&cli(&at, &["check", "--shards"]));
@@ -121,7 +156,7 @@ async fn data_and_backups_of_the_second_release_open_whole() {
     let mut release = Release::unpack("dd45701");
     release.cluster.nodes[..2].iter_mut().for_each(|node| node.start().unwrap());
     step(old_data_is_served_by_a_majority_and_closed_to_its_release(&release)).await;
-    step(an_old_text_index_is_rebuilt(&mut release.cluster)).await;
+    step(an_old_text_index_is_rebuilt(&mut release)).await;
     release.check_data(&client(release.cluster.endpoints())).await;
     release.check_backups().await;
 }
@@ -130,7 +165,7 @@ async fn data_and_backups_of_the_second_release_open_whole() {
 async fn data_and_backups_of_the_third_release_open_whole() {
     let _turn = turn().await;
     let mut release = Release::unpack("bd79c76");
-    let client = formed(&mut release.cluster).await;
+    let client = release.check_rebuild().await;
     release.check_data(&client).await;
     release.check_backups().await;
 }
@@ -139,7 +174,7 @@ async fn data_and_backups_of_the_third_release_open_whole() {
 async fn data_and_backups_of_the_fourth_release_open_whole() {
     let _turn = turn().await;
     let mut release = Release::unpack("ea7ccefd");
-    step(incomplete_indexes_are_unused_until_the_upgrade_has_rebuilt_them(&mut release.cluster)).await;
+    step(incomplete_indexes_are_unused_until_the_upgrade_has_rebuilt_them(&mut release)).await;
     let client = client(release.cluster.endpoints());
     release.check_data(&client).await;
     let restored = release.check_backups().await;
@@ -147,20 +182,24 @@ async fn data_and_backups_of_the_fourth_release_open_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn data_of_the_fifth_release_opens_whole() {
+async fn data_and_backups_of_the_fifth_release_open_whole() {
     let _turn = turn().await;
     let mut release = Release::unpack("8a11daa7");
-    let client = formed(&mut release.cluster).await;
+    let client = release.check_rebuild().await;
     release.check_data(&client).await;
     let rejected = client.put_document("grammar", "two.xml", "<other/>").await.unwrap_err();
     assert_eq!(rejected.code(), Some(Code::SchemaViolation), "{rejected}");
+    // The checksums of the backups omit the largest containers.
+    release.files.push("backups");
+    let restored = release.check_backups().await;
+    let counted = texts(&restored.client, "('customers', 'orders', 'rows') ! count(collection(.))").await;
+    assert_eq!(counted, ["300", "298", "40000"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn data_of_the_sixth_release_is_right_throughout_its_rebuild() {
     let _turn = turn().await;
     let mut release = Release::unpack("39c1baf9");
-    release.cluster.nodes.iter_mut().for_each(|node| node.set_variable("PHOENIXMLDB_HOLD_GENERATION", "true"));
     let client = formed(&mut release.cluster).await;
     let at = release.cluster.endpoints();
     step(outdated_indexes_and_columns_are_unused_and_say_so(&client, &at)).await;
@@ -284,6 +323,9 @@ async fn old_data_is_served_by_a_majority_and_closed_to_its_release(release: &Re
     client.delete_document("orders", "new order.xml", false).await.unwrap();
     let identity = release.identity("node1");
     assert!(identity.contains(&format!(r#""generation": {BASELINE_GENERATION}"#)), "{identity}");
+}
+
+async fn until_baseline(client: &Client) {
     until("the cluster reaches the baseline", || async {
         client
             .get_cluster()
@@ -323,16 +365,17 @@ async fn is_repaired(client: &Client) -> bool {
     check_repaired(client).await >= REPAIRED.len() - 1 && totals.state == "complete" && totals.unfit == Some(1)
 }
 
-async fn incomplete_indexes_are_unused_until_the_upgrade_has_rebuilt_them(cluster: &mut LocalCluster) {
+async fn incomplete_indexes_are_unused_until_the_upgrade_has_rebuilt_them(release: &mut Release) {
     // A minority answers queries, but cannot rebuild anything.
-    cluster.nodes[0].start().unwrap();
-    let minority = client(cluster.endpoints()[..1].to_vec());
+    release.cluster.nodes[0].start().unwrap();
+    let minority = client(release.cluster.endpoints()[..1].to_vec());
     until("one node answers queries", || async { minority.query(REPAIRED[0].0).await.is_ok() }).await;
     assert_eq!(check_repaired(&minority).await, 0);
     let plan = ok(&cli(&minority.nodes(), &["query", "--explain", REPAIRED[0].0]));
     assert!(plan.contains("outdated, and will be rebuilt in the background"), "{plan}");
 
-    let all = formed(cluster).await;
+    release.queries.extend(REPAIRED.map(|(query, expected)| format!("{expected}\t{query}\n")));
+    let all = release.check_rebuild().await;
     until("the rebuilt indexes are used", || is_repaired(&all)).await;
 }
 
@@ -361,14 +404,14 @@ async fn check_searches(client: &Client, when: &str) {
     }
 }
 
-async fn an_old_text_index_is_rebuilt(cluster: &mut LocalCluster) {
+async fn an_old_text_index_is_rebuilt(release: &mut Release) {
     let index = async |client: &Client| client.list_indexes("books").await.unwrap().remove(0);
 
-    let majority = client(cluster.endpoints()[..2].to_vec());
+    let majority = client(release.cluster.endpoints()[..2].to_vec());
     until("two nodes answer queries", || async { majority.query("count(collection('books'))").await.is_ok() }).await;
     check_searches(&majority, "without the third node").await;
 
-    let all = formed(cluster).await;
+    let all = release.check_rebuild().await;
     until("searches use the index", || async {
         let result = all.query("collection('books')//p[. contains text 'changed']/string(@n)").await.unwrap();
         assert_eq!(Vec::from_iter(result.items.iter().map(|item| item.text.as_str())), ["7000"]);
