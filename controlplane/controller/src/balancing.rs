@@ -13,7 +13,7 @@ use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
 use crate::failed_moves::{FailedMove, FailedMoves, MoveFailure};
 use crate::heartbeats::{Health, Heartbeats, has_vote, retained_bytes};
 use crate::limits::{MOVE_BYTES_PER_MS_MIN, MOVE_MS_MIN, MOVE_SILENT_MS_MAX, OPERATION_STEPS_MAX};
-use crate::move_slots::{MoveSlots, default_balancing};
+use crate::move_slots::MoveSlots;
 use crate::problems::{size, subject};
 use phoenixmldb_placement::{
     CopyMove, Imbalance, PlacedShard, PlacementNode, Reason, Relief, Requests, Rules, even_leaders, imbalance,
@@ -287,7 +287,10 @@ impl Balancer<'_> {
         let moves_max = match self.state.balancing {
             Balancing::Paused => return None,
             Balancing::Automatic => {
-                return set(default_balancing(self.state), format!("rebalancing begins: {}", self.cause(&shards)?));
+                return set(
+                    Balancing::Running { moves_max: 0 },
+                    format!("rebalancing begins: {}", self.cause(&shards)?),
+                );
             }
             Balancing::Running { moves_max } => moves_max,
         };

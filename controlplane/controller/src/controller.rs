@@ -564,15 +564,15 @@ mod tests {
             let settings = Settings { expect_data_nodes: expected, ..Settings::default() };
             let controller = alone(folder.path(), settings).await;
             register(&controller, "c1", 1).await;
-            report_generation(&controller, "c1", 1);
+            report_generation(&controller, GENERATION);
             controller.perform_duties().await.unwrap();
             assert_eq!(controller.state.borrow().shards.is_formed(), is_placed, "{expected}");
         }
     }
 
-    fn report_generation(controller: &Controller, name: &str, disk: u64) {
-        let heartbeat = Heartbeat { command_generation: GENERATION, ..Heartbeat::default() };
-        controller.heartbeat(NodeName::parse(name).unwrap(), RaftId(disk), heartbeat).unwrap();
+    fn report_generation(controller: &Controller, command_generation: u32) {
+        let heartbeat = Heartbeat { command_generation, ..Heartbeat::default() };
+        controller.heartbeat(NodeName::parse("c1").unwrap(), RaftId(1), heartbeat).unwrap();
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -580,15 +580,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let controller = alone(folder.path(), Settings::default()).await;
         register(&controller, "c1", 1).await;
-        let newest = Command::CancelSplit {
-            shard: Some(phoenixmldb_types::ShardId(0)),
-            by_operator: true,
-            reason: String::new(),
-            now_ms: 3,
-        };
+        let newest = Command::SecureNodes { step: phoenixmldb_state::NodeSecurityStep::Authenticate, now_ms: 3 };
         let held_at = newest.feature().unwrap().generation() - 1;
-        let earlier = Command::raise_generation(held_at, 2);
-        controller.propose(&earlier).await.unwrap();
+        controller.propose(&Command::raise_generation(held_at, 2)).await.unwrap();
         let report = |command_generation| {
             let heartbeat = Heartbeat { command_generation, holds_generation: true, ..Heartbeat::default() };
             controller.heartbeat(NodeName::parse("c1").unwrap(), RaftId(1), heartbeat).unwrap();
@@ -607,15 +601,16 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_new_cluster_has_its_generation_before_it_has_shards() {
-        let folder = tempfile::tempdir().unwrap();
-        let controller = alone(folder.path(), Settings { expect_data_nodes: 1, ..Settings::default() }).await;
-        register(&controller, "c1", 1).await;
-        controller.perform_duties().await.unwrap();
-        assert!(!controller.state.borrow().shards.is_formed(), "the release of the node is still unknown");
-        report_generation(&controller, "c1", 1);
-        controller.perform_duties().await.unwrap();
-        let state = controller.state.borrow().clone();
-        assert!(state.shards.is_formed());
-        assert_eq!(state.cluster_generation(), GENERATION);
+        for reported in [GENERATION, phoenixmldb_types::generation::BASELINE_GENERATION] {
+            let folder = tempfile::tempdir().unwrap();
+            let controller = alone(folder.path(), Settings { expect_data_nodes: 1, ..Settings::default() }).await;
+            register(&controller, "c1", 1).await;
+            controller.perform_duties().await.unwrap();
+            assert!(!controller.state.borrow().shards.is_formed(), "the release of the node is still unknown");
+            report_generation(&controller, reported);
+            controller.perform_duties().await.unwrap();
+            let map = controller.state.borrow().map().unwrap();
+            assert_eq!((map.shards.is_formed(), map.generation), (true, reported));
+        }
     }
 }

@@ -18,13 +18,13 @@ impl Controller {
     }
 
     /// Raises the generation as soon as that is due, because a member that is lost later could no longer report its release.
-    /// A new cluster that `places_shards` does not wait for founders that have yet to start.
     pub(crate) async fn raise_generation(&self, state: &ClusterState, places_shards: bool) -> Result<(), PublicError> {
         if state.cluster_generation() >= GENERATION {
             return Ok(());
         }
-        let knows_all_members = places_shards || self.all_voters_registered(state);
-        let Some(due) = due_generation(state, &self.heartbeats.lock(), knows_all_members) else { return Ok(()) };
+        let all_registered = self.all_voters_registered(state);
+        let due = due_generation(state, &self.heartbeats.lock(), all_registered, places_shards);
+        let Some(due) = due else { return Ok(()) };
         self.propose(&Command::raise_generation(due, self.now_ms())).await.map(drop)
     }
 

@@ -70,7 +70,7 @@ impl Controller {
         let nodes: Vec<PlacementNode> = state.data_nodes().map(PlacementNode::from).collect();
         let expected = self.expected_data_nodes(&state) as usize;
         let may_place = !state.shards.is_formed() && nodes.len() >= expected.max(1) && !self.awaits_releases(&state);
-        // Before the shards are placed, or a new cluster would reject its newest features during its first moments.
+        // Before the shards are placed, because a new cluster serves from then on.
         self.raise_generation(&state, may_place).await?;
         // A failure, such as a disk that cannot hold the CA keys, must not hold up the other duties of a running cluster.
         let is_secured = self.secure_nodes().await.unwrap_or_else(|error| {

@@ -55,9 +55,6 @@ pub const HEARTBEAT_POLL_MS: u64 = 20;
 /// New copies that are being built on one node at a time, in copies: each may transfer a whole shard.
 pub const COPIES_ARRIVING_MAX: usize = 8;
 
-/// Replicas that move at a time in a cluster that is being upgraded, in replicas: earlier releases have no limit by node.
-pub const BALANCING_MOVES_DEFAULT: u32 = 4;
-
 /// Most copies that an operator may have moved at a time, in copies: all of them may go to one node.
 pub const BALANCING_MOVES_MAX: u32 = COPIES_ARRIVING_MAX as u32;
 

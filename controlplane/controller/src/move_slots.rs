@@ -1,15 +1,10 @@
 //! How many more replicas may move to and from each node. Transfers load their two ends, so a larger cluster runs more of them.
 
-use crate::limits::{BALANCING_MOVES_DEFAULT, COPIES_ARRIVING_MAX};
-use phoenixmldb_state::{Balancing, ClusterState};
+use crate::limits::COPIES_ARRIVING_MAX;
+use phoenixmldb_state::ClusterState;
+use phoenixmldb_types::NodeName;
 use phoenixmldb_types::limits::{BALANCING_ARRIVALS_PER_NODE_MAX, DEPARTURES_PER_NODE_MAX};
-use phoenixmldb_types::{Feature, NodeName};
 use std::collections::BTreeMap;
-
-/// Rebalancing with the default concurrency.
-pub(crate) fn default_balancing(state: &ClusterState) -> Balancing {
-    Balancing::Running { moves_max: if state.supports(Feature::MovesByNode) { 0 } else { BALANCING_MOVES_DEFAULT } }
-}
 
 #[derive(Clone)]
 pub(crate) struct MoveSlots {
@@ -26,7 +21,7 @@ impl MoveSlots {
         Self { free, arrivals_max, departures_max, arrivals: BTreeMap::new(), departures: BTreeMap::new() }
     }
 
-    /// `moves_max` is that of [`Balancing::Running`].
+    /// `moves_max` is that of [`phoenixmldb_state::Balancing::Running`].
     pub(crate) fn for_balancing(state: &ClusterState, moves_max: u32) -> Self {
         let mut slots = match moves_max {
             0 => Self::new(

@@ -7,7 +7,6 @@ use crate::balancing::{Balance, Standstill};
 use crate::controller::Controller;
 use crate::copies::{Change, Steps, steps};
 use crate::limits::{BALANCING_MOVES_MAX, CALL_TIMEOUT_MS, COPIES_INTERVAL_MS, PLAN_STEPS_MAX};
-use crate::move_slots::default_balancing;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{BalanceView, RebalanceRequest};
 use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
@@ -82,8 +81,7 @@ impl Controller {
             if view.steps.is_empty() && !can_improve {
                 return Ok(view);
             }
-            let running = if moves_max == 0 { default_balancing(&state) } else { Balancing::Running { moves_max } };
-            (running, "rebalancing begins: requested by an operator")
+            (Balancing::Running { moves_max }, "rebalancing begins: requested by an operator")
         };
         let (text, by, now_ms) = (text.to_owned(), "operator".to_owned(), self.clock.wall_ms());
         self.propose(&Command::SetBalancing { balancing, text, by, now_ms }).await?;

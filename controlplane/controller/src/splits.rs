@@ -14,7 +14,7 @@ use phoenixmldb_state::{ClusterState, Command, PlannedSplit, SplitGoal, Splittin
 use phoenixmldb_types::limits::{SHARDS_MAX, SPLIT_CHILDREN_MAX};
 use phoenixmldb_types::placement::Extent;
 use phoenixmldb_types::xquery_module::is_system_container;
-use phoenixmldb_types::{Feature, GroupId, MapContainer, NodeName, ShardId, Split};
+use phoenixmldb_types::{GroupId, MapContainer, NodeName, ShardId, Split};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -148,7 +148,7 @@ impl Splitter<'_> {
     pub(crate) fn command(&self, now_ms: u64) -> Option<Command> {
         let map = &self.state.shards;
         let conclusion = map.splits.iter().find_map(|split| self.conclusion(split, now_ms));
-        if conclusion.is_some() || !map.splits.is_empty() && !self.state.supports(Feature::ParallelSplits) {
+        if conclusion.is_some() {
             return conclusion;
         }
         let busy = BTreeSet::from_iter(map.splits.iter().flat_map(|split| self.nodes_of(split.parent)));
@@ -201,8 +201,7 @@ impl Splitter<'_> {
         if is_complete || split.is_canceled && is_past(split.parent, split.epoch.0) {
             return Some(Command::EndSplit { epoch: split.epoch, is_complete, now_ms });
         }
-        let shard = self.state.supports(Feature::ParallelSplits).then_some(split.parent);
-        let cancel = |reason| Command::CancelSplit { shard, by_operator: false, reason, now_ms };
+        let cancel = |reason| Command::CancelSplit { shard: Some(split.parent), by_operator: false, reason, now_ms };
         let full = self.nodes_of(split.parent).find(|node| is_full(self.heartbeats, node));
         if let Some(node) = full.filter(|_| !split.is_canceled) {
             return Some(Command::GiveUpSplit { reason: format!("{node} {LACKS_SPACE}"), now_ms });
@@ -241,7 +240,6 @@ impl Splitter<'_> {
     /// How long these splits will take, the running ones included: the time of the node that has the most to do.
     pub(crate) fn estimated_ms(&self, planned: &[PlannedSplit], now_ms: u64) -> u64 {
         let bytes_per_s = self.bytes_per_s(now_ms);
-        let mut all_ms = 0u64;
         let mut by_node: BTreeMap<&NodeName, u64> = BTreeMap::new();
         for one in planned {
             // Beyond the limit of one split, the children are split again.
@@ -250,13 +248,12 @@ impl Splitter<'_> {
             let splits = 1 + if is_repeated { u64::from(one.children()) } else { 0 };
             let copying_ms = bytes.saturating_sub(self.copied_bytes(one.shard)).saturating_mul(1_000) / bytes_per_s;
             let time_ms = copying_ms.saturating_add(splits * SPLIT_OVERHEAD_MS);
-            all_ms = all_ms.saturating_add(time_ms);
             for node in self.nodes_of(one.shard) {
                 let busy_ms = by_node.entry(node).or_default();
                 *busy_ms = busy_ms.saturating_add(time_ms);
             }
         }
-        by_node.into_values().max().filter(|_| self.state.supports(Feature::ParallelSplits)).unwrap_or(all_ms)
+        by_node.into_values().max().unwrap_or(0)
     }
 
     fn running_step(&self, split: &Split) -> OperationStep {

@@ -168,9 +168,8 @@ fn a_full_disk_withdraws_the_request_and_corruption_keeps_it() {
 
 #[test]
 fn shards_on_different_nodes_are_split_at_the_same_time() {
-    let parents = |generation: u32, is_apart: bool| {
+    let parents = |is_apart: bool| {
         let mut cluster = Cluster::new(0, None);
-        cluster.state.index_generation = generation;
         if is_apart {
             cluster.state.shards.shards[0].replicas.retain(|replica| replica.node == name(1));
             cluster.state.shards.shards[1].replicas.retain(|replica| replica.node != name(1));
@@ -181,7 +180,6 @@ fn shards_on_different_nodes_are_split_at_the_same_time() {
         assert_eq!(operation.steps.len(), cluster.state.shards.splits.len());
         (operation.steps.len(), operation.estimated_ms / SPLIT_OVERHEAD_MS)
     };
-    assert_eq!(parents(GENERATION, true), (2, 1));
-    assert_eq!(parents(GENERATION, false), (1, 2), "they share their nodes");
-    assert_eq!(parents(13, true), (1, 2), "an earlier release could not read the map");
+    assert_eq!(parents(true), (2, 1));
+    assert_eq!(parents(false), (1, 2), "they share their nodes");
 }

@@ -27,13 +27,20 @@ pub(crate) fn outdated(state: &ClusterState, heartbeats: &Heartbeats) -> Vec<Str
     state.nodes.keys().filter(|name| !is_current(name)).map(ToString::to_string).collect()
 }
 
-/// The generation to raise the cluster to now, if any.
-pub(crate) fn due_generation(state: &ClusterState, heartbeats: &Heartbeats, knows_all_members: bool) -> Option<u32> {
-    if knows_all_members && !is_held(state, heartbeats) && outdated(state, heartbeats).is_empty() {
+/// The generation to raise the cluster to now, if any. A new cluster that `places_shards` does not wait for founders that
+/// have yet to register.
+pub(crate) fn due_generation(
+    state: &ClusterState,
+    heartbeats: &Heartbeats,
+    all_registered: bool,
+    places_shards: bool,
+) -> Option<u32> {
+    if (all_registered || places_shards) && !is_held(state, heartbeats) && outdated(state, heartbeats).is_empty() {
         return Some(GENERATION);
     }
     // Nodes of this release use the baseline's features regardless, so neither a hold nor an absent member delays it.
-    (state.shards.is_formed() && state.cluster_generation() < BASELINE_GENERATION).then_some(BASELINE_GENERATION)
+    let has_shards = places_shards || state.shards.is_formed();
+    (has_shards && state.cluster_generation() < BASELINE_GENERATION).then_some(BASELINE_GENERATION)
 }
 
 pub(crate) fn view(state: &ClusterState, heartbeats: &Heartbeats) -> UpgradeView {
@@ -74,15 +81,18 @@ mod tests {
 
     #[test]
     fn old_data_reaches_the_baseline_despite_a_hold_and_absent_members() {
-        let mut state = cluster();
-        apply(&mut state, &Command::raise_generation(BASELINE_GENERATION - 1, 5));
-        assert!(!state.admits_generation(BASELINE_GENERATION - 1));
-        let mut heartbeats = Heartbeats::since(Duration::ZERO);
         let holds = Heartbeat { command_generation: GENERATION, holds_generation: true, ..Heartbeat::default() };
-        heartbeats.record(name(1), holds);
-        assert_eq!(due_generation(&state, &heartbeats, true), Some(BASELINE_GENERATION));
-        apply(&mut state, &Command::raise_generation(BASELINE_GENERATION, 6));
-        assert_eq!(due_generation(&state, &heartbeats, true), None);
+        for (stored, running) in [(0, 2), (5, 2), (BASELINE_GENERATION - 1, 2), (BASELINE_GENERATION - 1, 3)] {
+            let mut state = cluster();
+            apply(&mut state, &Command::raise_generation(stored, 5));
+            assert!(state.map().unwrap().precedes_baseline() && !state.admits_generation(BASELINE_GENERATION - 1));
+            let mut heartbeats = Heartbeats::since(Duration::ZERO);
+            (1..=running).for_each(|n| heartbeats.record(name(n), holds.clone()));
+            assert_eq!(due_generation(&state, &heartbeats, true, false), Some(BASELINE_GENERATION));
+            apply(&mut state, &Command::raise_generation(BASELINE_GENERATION, 6));
+            assert!(!state.map().unwrap().precedes_baseline() && state.admits_generation(BASELINE_GENERATION));
+            assert_eq!(due_generation(&state, &heartbeats, true, false), None);
+        }
     }
 
     #[test]

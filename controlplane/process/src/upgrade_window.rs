@@ -16,16 +16,12 @@ use phoenixmldb_types::{ClusterMap, GENERATION};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-fn precedes_baseline(map: &ClusterMap) -> bool {
-    map.shards.is_formed() && map.generation < BASELINE_GENERATION
-}
-
 impl Process {
     /// Fails if a peer is too old, and otherwise closes the data directory to such releases. Call it before the databases
     /// are opened, so that a node that is refused can return to its previous release.
     pub(crate) async fn check_upgrade_window(&self, membership: &Membership) -> Result<(), StartError> {
         match self.saved_map.get() {
-            Some(map) if !precedes_baseline(map) => Ok(()),
+            Some(map) if !map.precedes_baseline() => Ok(()),
             Some(_) => {
                 self.check_peer_releases(membership).await?;
                 self.dir.mark_generation(BASELINE_GENERATION)
@@ -38,7 +34,7 @@ impl Process {
     /// leader refuses the peer instead.
     pub(crate) async fn until_outdated_peer(&self, membership: &Membership) -> StartError {
         let mut map = self.saved_map.get().cloned();
-        while map.as_ref().is_some_and(precedes_baseline) {
+        while map.as_ref().is_some_and(ClusterMap::precedes_baseline) {
             if let Err(error) = self.check_peer_releases(membership).await {
                 return error;
             }
@@ -61,7 +57,7 @@ impl Process {
         };
         // This node may have been down while the others were upgraded.
         let maps = join_all(addresses.iter().map(|address| client.map_at(address))).await;
-        if maps.iter().flatten().chain(saved).max_by_key(|map| map.version).is_some_and(precedes_baseline) {
+        if maps.iter().flatten().chain(saved).max_by_key(|map| map.version).is_some_and(ClusterMap::precedes_baseline) {
             return Err(StartError::OutdatedPeer { name: peer.name });
         }
         Ok(())

@@ -11,7 +11,7 @@ pub enum Balancing {
     Automatic,
     /// It goes on until nothing is left to do, whoever leads the control group.
     Running {
-        /// Most copies that move at a time. 0: only each node has a limit, which requires `Feature::MovesByNode`.
+        /// Most copies that move at a time. 0: only each node has a limit.
         moves_max: u32,
     },
     /// Nothing begins until an operator resumes it.

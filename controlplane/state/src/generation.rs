@@ -58,8 +58,8 @@ impl Command {
             {
                 With(Feature::WildcardSteps)
             }
-            Self::CreateContainer { placement, .. } if !placement.is_default() => With(Feature::Placement),
-            Self::BeginSplit { cuts, .. } if !cuts.is_empty() => With(Feature::Placement),
+            Self::CreateContainer { placement, .. } if !placement.is_default() => In(14),
+            Self::BeginSplit { cuts, .. } if !cuts.is_empty() => In(14),
             Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. }
                 if definition.has_comparison_options() =>
             {
@@ -68,15 +68,15 @@ impl Command {
             Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. }
                 if definition.scope() != IndexScope::Local =>
             {
-                With(Feature::ValueDirectories)
+                In(14)
             }
             Self::ChangeIndexes { change: IndexChange::Advance(step), .. }
                 if !step.parts.is_empty() || step.next == Some(DirectoryState::Canceled) =>
             {
                 With(Feature::DirectoryBuilds)
             }
-            Self::ChangeIndexes { change: IndexChange::Advance(_), .. } => With(Feature::ValueDirectories),
-            Self::CancelSplit { shard: Some(_), .. } => With(Feature::ParallelSplits),
+            Self::ChangeIndexes { change: IndexChange::Advance(_), .. } => In(14),
+            Self::CancelSplit { shard: Some(_), .. } => In(14),
             Self::GiveUpSplit { .. } => In(13),
             Self::RecordLoss { .. } | Self::RecordRepair { .. } => In(13),
             Self::BeginRestore { restore, .. } | Self::EndRestore { restore, .. } if restore.is_atomic => In(12),
@@ -106,7 +106,7 @@ impl Command {
             Self::SetMaintenance { .. } | Self::RecordBackup { .. } => In(3),
             Self::AcceptDataLoss { .. } => In(4),
             Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. } if definition.is_compound() => {
-                With(Feature::CompoundIndexes)
+                In(14)
             }
             Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. } => In(of_definition(definition)),
             Self::ChangeIndexes { change: IndexChange::Observe { .. } | IndexChange::Age, .. } => In(11),

@@ -8,7 +8,7 @@
 
 use crate::access::Access;
 use crate::declared_index::{DeclaredIndex, IndexDefinition};
-use crate::generation::Feature;
+use crate::generation::{BASELINE_GENERATION, Feature};
 use crate::ids::{ClusterId, ContainerId, NodeName, RaftId};
 use crate::index::Index;
 use crate::index_changes::IndexChanges;
@@ -63,8 +63,7 @@ pub struct Settings {
     /// Most bytes per second that a node reads for scrub passes; 0: as many as it can.
     #[serde(skip_serializing_if = "is_scrub_rate_default")]
     pub scrub_bytes_per_s: u64,
-    /// Size of a shard's documents above which it is split automatically, in bytes. 0: never, which is also what the
-    /// settings of earlier releases mean.
+    /// Size of a shard's documents above which it is split automatically, in bytes. 0: never.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub max_shard_bytes: u64,
     /// The zone whose replicas lead the shards and the timestamp oracle. Empty: any.
@@ -198,8 +197,7 @@ pub struct MapContainer {
     /// The exception to that: it had this very name until it was deleted, and has been undeleted since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name_held_during: Option<Range<Timestamp>>,
-    /// It has never had, and never accepts, a JSON array or object as a shard key. Releases up to 0.6.0 stored such keys, and
-    /// a restore still does.
+    /// It has never had, and never accepts, a JSON array or object as a shard key. A restore stores such keys.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_scalar_keys: bool,
 }
@@ -400,7 +398,7 @@ pub struct ClusterMap {
     /// All containers that exist.
     pub containers: Vec<MapContainer>,
     /// The number that the next container gets. A container with a smaller number that is not in [`Self::containers`]
-    /// was deleted. 0 in maps of the first releases, which did not have this field.
+    /// was deleted. 0: unknown.
     #[serde(default)]
     pub next_container: u64,
     /// Deleted containers that are still stored.
@@ -453,6 +451,12 @@ impl ClusterMap {
     #[must_use]
     pub const fn supports(&self, feature: Feature) -> bool {
         self.generation >= feature.generation()
+    }
+
+    /// True for the map of a cluster whose data the control leader has yet to raise to [`BASELINE_GENERATION`].
+    #[must_use]
+    pub fn precedes_baseline(&self) -> bool {
+        self.shards.is_formed() && self.generation < BASELINE_GENERATION
     }
 
     /// The containers whose documents the shards store, including deleted ones that are retained.

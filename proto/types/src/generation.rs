@@ -8,8 +8,9 @@
 /// The generation of this release. A feature that ships in a later release takes the next number.
 pub const GENERATION: u32 = 15;
 
-/// The generation of release 0.5.0, the oldest that can run beside this one. Senders do not check for its features.
-pub const BASELINE_GENERATION: u32 = 13;
+/// The generation of release 0.6.0, the oldest that can run beside this one. Senders do not check for its features, so a
+/// cluster serves only once it has reached this generation.
+pub const BASELINE_GENERATION: u32 = 14;
 
 /// The first generation that cluster maps and data directories record. Replicated rules depend on this number.
 pub const FIRST_PUBLISHED_GENERATION: u32 = 11;
@@ -47,7 +48,6 @@ macro_rules! features {
 }
 
 features! {
-    // Up to the baseline, a feature is listed only if it changes the effect of a control command. Old logs depend on that.
     /// Indexes with marks, and index builds that rewrite no block.
     CoveringIndexes: 12, "a covering index";
     /// Text indexes that are kept in segments.
