@@ -11,7 +11,7 @@
 
 use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
 use crate::failed_moves::{FailedMove, FailedMoves, MoveFailure};
-use crate::heartbeats::{Health, Heartbeats, has_vote, retained_bytes};
+use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::limits::{MOVE_BYTES_PER_MS_MIN, MOVE_MS_MIN, MOVE_SILENT_MS_MAX, OPERATION_STEPS_MAX};
 use crate::move_slots::MoveSlots;
 use crate::problems::{size, subject};
@@ -94,7 +94,7 @@ impl Balancer<'_> {
     fn shards(&self) -> Shards {
         let groups = || self.state.shards.shards.iter().map(|shard| GroupId::shard(shard.id));
         let bytes =
-            |group: GroupId| self.heartbeats.leader(group, self.now).map_or(0, |(_, report)| retained_bytes(report));
+            |group: GroupId| self.heartbeats.leader(group, self.now).map_or(0, |(_, report)| report.retained_bytes);
         Shards {
             replicas: groups().map(|group| self.state.voters(group).cloned().collect()).collect(),
             bytes: groups().map(bytes).collect(),
@@ -362,7 +362,7 @@ impl Balancer<'_> {
             if has_vote(report, to.raft_id) || report.joint || !stays || self.health(&from.node) != Health::Healthy {
                 return None;
             }
-            let limit_ms = MOVE_MS_MIN.saturating_add(retained_bytes(report) / MOVE_BYTES_PER_MS_MIN);
+            let limit_ms = MOVE_MS_MIN.saturating_add(report.retained_bytes / MOVE_BYTES_PER_MS_MIN);
             let is_advancing = self.heartbeats.backlog(*group, &to.node).is_some_and(|one| one.is_advancing(self.now));
             let leaves = self.state.nodes.get(&to.node).is_none_or(|record| record.draining);
             let reason = if leaves {

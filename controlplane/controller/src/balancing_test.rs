@@ -90,10 +90,17 @@ impl Cluster {
                 self.fewest_votes = self.fewest_votes.min(voters.len());
             }
             let leader = state.voters(group).find(|copy| voters.contains(&number(copy))).unwrap();
-            let (role, bytes) = ("leader".to_owned(), self.bytes);
+            let (role, retained_bytes) = ("leader".to_owned(), self.bytes);
             let requests_per_s = if self.busy.contains(&group) { 1_000.0 } else { 0.0 };
-            let report =
-                GroupReport { group: group.0, term: 1, role, voters, bytes, requests_per_s, ..GroupReport::default() };
+            let report = GroupReport {
+                group: group.0,
+                term: 1,
+                role,
+                voters,
+                retained_bytes,
+                requests_per_s,
+                ..GroupReport::default()
+            };
             groups.entry(leader.node.clone()).or_default().insert(group.0, report);
         }
         self.most_moving = self.most_moving.max(state.moves.len());
@@ -105,6 +112,7 @@ impl Cluster {
                     load.disk_total_bytes = 1 << 30;
                     load.disk_used_bytes = (1 << 30) - free_bytes + self.bytes * state.copies_on(name) as u64;
                     load.disk_free_bytes = load.disk_total_bytes.saturating_sub(load.disk_used_bytes);
+                    load.read_only = crate::disk_space::is_disk_full(&load, false);
                 }
                 let epoch = Epoch(u64::MAX);
                 let heartbeat = Heartbeat { at: self.now, groups, epoch, load, ..current_heartbeat() };

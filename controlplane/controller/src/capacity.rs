@@ -1,7 +1,7 @@
 //! Decides which nodes have the disk space for another replica. Pure.
 
-use crate::disk_space::{is_read_only, reserve, room};
-use crate::heartbeats::{Heartbeats, has_vote, retained_bytes};
+use crate::disk_space::{reserve, room};
+use crate::heartbeats::{Heartbeats, has_vote};
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::NodeName;
 use std::collections::BTreeMap;
@@ -47,7 +47,7 @@ impl Capacity {
         for (group, _) in state.shards.groups() {
             let Some((_, report)) = heartbeats.leader(group, now) else { continue };
             for copy in state.voters(group).filter(|copy| !has_vote(report, copy.raft_id)) {
-                capacity.take(&copy.node, retained_bytes(report));
+                capacity.take(&copy.node, report.retained_bytes);
             }
         }
         capacity
@@ -70,5 +70,5 @@ impl Capacity {
 
 /// Whether the disk of a node is so full that a new replica there must not get a vote.
 pub(crate) fn is_full(heartbeats: &Heartbeats, node: &NodeName) -> bool {
-    heartbeats.get(node).is_some_and(|heartbeat| is_read_only(&heartbeat.load))
+    heartbeats.get(node).is_some_and(|heartbeat| heartbeat.load.read_only)
 }

@@ -14,7 +14,7 @@
 use crate::balancing::Balancer;
 use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
 use crate::failed_moves::{FailedMove, FailedMoves, MoveFailure};
-use crate::heartbeats::{Health, Heartbeats, has_vote, retained_bytes};
+use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::move_slots::MoveSlots;
 use phoenixmldb_placement::{
     PlacementNode, Replacement, clock_size, grow, grow_clock, repair, shrink, shrink_clock, without_place,
@@ -96,7 +96,7 @@ pub(crate) struct PlacedGroup<'a> {
 impl PlacedGroup<'_> {
     /// The size of its documents; 0 while it has no leader.
     fn bytes(&self) -> u64 {
-        self.report.map_or(0, retained_bytes)
+        self.report.map_or(0, |report| report.retained_bytes)
     }
 
     /// The nodes that have space for a copy, and those that hold one: their zones count when another is placed.
@@ -155,7 +155,7 @@ impl Planner<'_> {
     /// Each data node without a copy of a group, and why it cannot take one.
     fn obstacles(&self, group: GroupId) -> Vec<(&NodeName, Option<&'static str>)> {
         let capacity = self.capacity();
-        let bytes = self.heartbeats.leader(group, self.now).map_or(0, |(_, report)| retained_bytes(report));
+        let bytes = self.heartbeats.leader(group, self.now).map_or(0, |(_, report)| report.retained_bytes);
         let obstacle = |name: &NodeName| self.unfit(name).or((!capacity.fits(name, bytes)).then_some(LACKS_SPACE));
         self.without_copy(group).map(|name| (name, obstacle(name))).collect()
     }

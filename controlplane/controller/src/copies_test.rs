@@ -166,7 +166,6 @@ fn a_node_is_removed_once_its_copies_have_moved() {
 fn nodes_without_shards_have_no_copy_of_the_clock() {
     let mut state = grown();
     assert_eq!(steps(&state, &sent(5, &[1, 2, 3]), NOW, 5), Steps::default());
-    // As an earlier release had it.
     let five: Vec<Replica> = [4, 1, 5, 2, 3].map(|n| Replica { node: name(n), raft_id: RaftId(n) }).to_vec();
     apply(&mut state, &Command::Arrange { shards: Vec::new(), clock: five, now_ms: 5 });
     let mut left = Vec::new();
@@ -256,7 +255,8 @@ fn a_node_in_maintenance_does_not_come_to_lead_when_copies_go() {
 #[test]
 fn repair_avoids_nodes_without_disk_space() {
     let fill_disk = |heartbeats: &mut Heartbeats, n: u64| {
-        let load = NodeLoad { disk_total_bytes: 1 << 30, disk_used_bytes: 1 << 30, ..NodeLoad::default() };
+        let load =
+            NodeLoad { disk_total_bytes: 1 << 30, disk_used_bytes: 1 << 30, read_only: true, ..NodeLoad::default() };
         let last = heartbeats.get(&name(n)).unwrap().clone();
         heartbeats.record(name(n), Heartbeat { load, ..last });
     };

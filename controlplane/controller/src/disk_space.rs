@@ -28,8 +28,3 @@ pub fn is_disk_exhausted(load: &NodeLoad) -> bool {
 pub fn reserve(all: u64) -> u64 {
     (all / 100 * DISK_FULL_PERCENT).clamp(DISK_FULL_BYTES_MIN, DISK_FULL_BYTES_MAX)
 }
-
-/// Whether a node rejects writes because of its disk. Older releases report only their free space.
-pub(crate) fn is_read_only(load: &NodeLoad) -> bool {
-    load.read_only || is_disk_full(load, false)
-}

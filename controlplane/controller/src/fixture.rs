@@ -109,13 +109,14 @@ impl Beat {
             return;
         }
         let wall_ms = (WALL_MS + now.as_millis() as u64).saturating_add_signed(self.ahead_ms);
-        let load = NodeLoad {
+        let mut load = NodeLoad {
             wall_ms,
             disk_total_bytes: 100 << 30,
             disk_used_bytes: (100 << 30) - self.disk_free_bytes,
             disk_free_bytes: self.disk_free_bytes,
             ..NodeLoad::default()
         };
+        load.read_only = crate::disk_space::is_disk_full(&load, false);
         let report = |group: GroupId| GroupReport {
             group: group.0,
             term: 1,

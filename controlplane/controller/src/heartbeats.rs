@@ -21,7 +21,7 @@ use std::time::Duration;
 pub struct Heartbeat {
     /// Time of arrival, on the monotonic clock of this process.
     pub at: Duration,
-    /// The process that sent it; 0 from older releases.
+    /// The process that sent it.
     pub boot_id: u64,
     pub uptime_s: u64,
     pub load: NodeLoad,
@@ -139,15 +139,10 @@ impl Heartbeat {
     }
 }
 
-/// Whether a copy has a vote, according to the leader of its group. Leaders of older releases do not list the voters:
-/// there, all have one.
+/// Whether a copy has a vote, according to the leader of its group. A new group lists no voters until it has committed
+/// its first members, who all have one.
 pub(crate) fn has_vote(leader: &GroupReport, copy: RaftId) -> bool {
     leader.voters.is_empty() || leader.voters.contains(&copy.0)
-}
-
-/// The size of a shard with its history, which is what a split or a move has to copy.
-pub(crate) fn retained_bytes(leader: &GroupReport) -> u64 {
-    leader.retained_bytes.max(leader.bytes)
 }
 
 /// How an election went, for a heartbeat.

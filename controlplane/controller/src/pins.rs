@@ -32,8 +32,7 @@ pub(crate) fn describe(state: &ClusterState, now_ms: u64) -> String {
     )
 }
 
-/// The command that releases all pins, or `None` if there are none. It is a pin that has already expired, which
-/// controllers of older releases also understand.
+/// The command that releases all pins, or `None` if there are none. It is a pin that has already expired.
 pub(crate) fn release(state: &ClusterState, now_ms: u64) -> Option<Command> {
     let shards: Vec<ShardId> = state.pinned.keys().copied().filter(|shard| state.is_pinned(*shard, now_ms)).collect();
     let text = "pinned leaders are released for rebalancing".to_owned();

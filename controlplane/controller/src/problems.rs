@@ -3,7 +3,7 @@
 //! The levels are `notice`, nothing is missing yet; `warn`, something is missing and service goes on; `error`, service
 //! is missing.
 
-use crate::disk_space::{is_read_only, room};
+use crate::disk_space::room;
 use crate::heartbeats::{Health, Heartbeat, Heartbeats, has_vote};
 use crate::limits::{
     BEHIND_AFTER_MS, CLOCK_OFF_MS, DISK_FILLING_BYTES, DISK_FILLING_PERCENT, PROBLEM_REPEATED_AFTER_MS,
@@ -117,7 +117,7 @@ pub(crate) fn size(bytes: u64) -> String {
 /// `disk full, 12 MiB left`; `None` while there is room.
 pub(crate) fn full(load: &NodeLoad) -> Option<String> {
     let (free, _) = room(load)?;
-    is_read_only(load).then(|| format!("disk full, {} left", size(free)))
+    load.read_only.then(|| format!("disk full, {} left", size(free)))
 }
 
 /// `disk 93% full, 5.2 GiB left`; `None` while there is enough room.
@@ -385,7 +385,7 @@ impl Observations<'_> {
         let text = format!("copies behind for {}: {}{more}", span(longest_ms / 1_000), named.join(", "));
         let is_advancing =
             |group: &GroupId| self.heartbeats.backlog(*group, name).is_some_and(|one| one.is_advancing(self.now));
-        let next = if self.heartbeats.get(name).is_some_and(|heartbeat| is_read_only(&heartbeat.load)) {
+        let next = if self.heartbeats.get(name).is_some_and(|heartbeat| heartbeat.load.read_only) {
             "free up disk space; the replicas then catch up without a restart"
         } else if self.heartbeats.get(name).is_some_and(|heartbeat| !heartbeat.link_faults.is_empty()) {
             "repair the network; the replicas then catch up without a restart"
@@ -481,7 +481,8 @@ mod tests {
     /// A disk of `all` bytes, of which `free` are left.
     fn disk(all: u64, free: u64) -> NodeLoad {
         let (disk_total_bytes, disk_used_bytes, disk_free_bytes) = (all, all - free, free);
-        NodeLoad { wall_ms: 1, disk_total_bytes, disk_used_bytes, disk_free_bytes, ..NodeLoad::default() }
+        let load = NodeLoad { disk_total_bytes, disk_used_bytes, disk_free_bytes, ..NodeLoad::default() };
+        NodeLoad { read_only: crate::disk_space::is_disk_full(&load, false), ..load }
     }
 
     #[test]

@@ -2,7 +2,6 @@
 //! is finalized: it creates the list of trusted hosts, and takes the nodes to mutual TLS.
 
 use crate::controller::Controller;
-use crate::disk_space::is_read_only;
 use crate::heartbeats::{Health, Heartbeats};
 use crate::problems::problem;
 use crate::security_view::{proposed_hosts, view};
@@ -25,8 +24,7 @@ fn are_nodes_ready(state: &ClusterState, heartbeats: &Heartbeats, now: Duration)
 /// The problem of a cluster in which members that are down or cannot write hold up mutual TLS.
 fn blocked_by_nodes(state: &ClusterState, heartbeats: &Heartbeats, now: Duration) -> Option<Problem> {
     let is_blocking = |name: &&NodeName| {
-        heartbeats.health(name, now) == Health::Down
-            || heartbeats.get(name).is_some_and(|last| is_read_only(&last.load))
+        heartbeats.health(name, now) == Health::Down || heartbeats.get(name).is_some_and(|last| last.load.read_only)
     };
     let nodes = Vec::from_iter(state.nodes.keys().filter(is_blocking).map(NodeName::as_str)).join(", ");
     let text = "private hosts can still use the Raft ports without a certificate, until every member has one";

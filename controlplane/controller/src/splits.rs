@@ -3,7 +3,7 @@
 //! A split loads the nodes of its shard, and no others. Each node takes part in one at a time.
 
 use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
-use crate::heartbeats::{Health, Heartbeats, has_vote, retained_bytes};
+use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::limits::{COMPACT_SHARE_INVERSE_MAX, SPLIT_ASSUMED_BYTES_PER_S, SPLIT_MEASURED_AFTER_MS, SPLIT_OVERHEAD_MS};
 use crate::operations::{count, with_steps};
 use crate::problems::{problem, size};
@@ -39,7 +39,7 @@ impl Splitter<'_> {
 
     /// The size of a shard with its history; 0 while it has no leader.
     pub(crate) fn bytes(&self, shard: ShardId) -> u64 {
-        self.leader_report(shard).map_or(0, retained_bytes)
+        self.leader_report(shard).map_or(0, |report| report.retained_bytes)
     }
 
     fn nodes_of(&self, shard: ShardId) -> impl Iterator<Item = &NodeName> {
@@ -113,9 +113,9 @@ impl Splitter<'_> {
         let bytes_max = self.state.settings.max_shard_bytes;
         let judge = |shard: ShardId| {
             let report =
-                self.leader_report(shard).filter(|report| bytes_max > 0 && retained_bytes(report) > bytes_max)?;
-            let rest = retained_bytes(report).saturating_sub(report.largest_key_bytes?);
-            Some((shard, (rest >= retained_bytes(report) / 2 || rest > bytes_max).then_some(rest)))
+                self.leader_report(shard).filter(|report| bytes_max > 0 && report.retained_bytes > bytes_max)?;
+            let rest = report.retained_bytes.saturating_sub(report.largest_key_bytes?);
+            Some((shard, (rest >= report.retained_bytes / 2 || rest > bytes_max).then_some(rest)))
         };
         let mut found: Vec<_> = self.state.shards.shards.iter().filter_map(|shard| judge(shard.id)).collect();
         found.sort_by_key(|(shard, _)| std::cmp::Reverse(self.bytes(*shard)));

@@ -20,7 +20,7 @@ impl Cluster {
         cluster.apply(&Command::raise_generation(GENERATION, WALL_MS));
         cluster.state.settings.max_shard_bytes = 4 * GB;
         (1..=3).for_each(|node| Beat::default().send(node, NOW, &mut cluster.heartbeats));
-        cluster.report(0, |report| (report.bytes, report.largest_key_bytes) = (bytes, largest_key_bytes));
+        cluster.report(0, |report| (report.retained_bytes, report.largest_key_bytes) = (bytes, largest_key_bytes));
         cluster
     }
 

@@ -4,7 +4,6 @@
 //! The last log entry of a leader becomes the mark that each of its copies has to reach. A copy that reaches its mark
 //! gets the next one. A copy that does not is behind, whether it stands still or is only too slow.
 
-use crate::disk_space::is_read_only;
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::limits::{
     BEHIND_AFTER_MS, CLOCK_SAMPLE_SPREAD_MS_MAX, CLOCK_SAMPLES_MAX, CLOCK_SAMPLES_MIN, DATABASE_AHEAD_MS,
@@ -150,7 +149,7 @@ impl Trends {
     }
 
     fn update_read_only(&mut self, state: &ClusterState, heartbeats: &Heartbeats, now: Duration) {
-        let is_full = |name: &&NodeName| heartbeats.get(name).is_some_and(|heartbeat| is_read_only(&heartbeat.load));
+        let is_full = |name: &&NodeName| heartbeats.get(name).is_some_and(|heartbeat| heartbeat.load.read_only);
         let since = |name: &NodeName| (name.clone(), self.read_only.get(name).copied().unwrap_or(now));
         self.read_only = state.nodes.keys().filter(is_full).map(since).collect();
     }
@@ -160,8 +159,7 @@ impl Trends {
             state.nodes.contains_key(name) && matches!(heartbeats.health(name, now), Health::Healthy | Health::Suspect)
         });
         for name in state.nodes.keys() {
-            // Older releases do not send their time.
-            let Some(heartbeat) = heartbeats.get(name).filter(|heartbeat| heartbeat.load.wall_ms > 0) else { continue };
+            let Some(heartbeat) = heartbeats.get(name) else { continue };
             if heartbeats.health(name, now) == Health::Down {
                 continue;
             }

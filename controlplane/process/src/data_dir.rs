@@ -204,11 +204,10 @@ fn random() -> u64 {
     high ^ low
 }
 
-/// A random number for this process, because a copied disk gives two processes one identity. Never 0, which stands for
-/// older releases.
+/// A random number for this process, because a copied disk gives two processes one identity.
 #[must_use]
 pub fn new_boot_id() -> u64 {
-    random().max(1)
+    random()
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ pub(super) async fn recall_absentees(controller: &Controller) {
     }
 }
 
-/// Returns `None` if nothing answers at the address, or a release that does not know the call.
+/// Returns `None` if nothing answers at the address.
 async fn send(dialer: &dyn Dialer, recall: &Recall) -> Option<RecallResponse> {
     // A node that has lost its disk has lost its certificate too, so it can be reached only without TLS. Such a call
     // carries nothing that a greeting does not tell any caller, and it admits nobody.

@@ -70,7 +70,7 @@ impl ControlClient {
             if error.code != Code::ControlUnavailable {
                 return error;
             }
-            let message = format!("no controller of this version responds ({})", error.message);
+            let message = format!("no controller responds ({})", error.message);
             PublicError::new(Code::Refused, message).help(RESTORE_ELSEWHERE)
         })?;
         RecoverQuorumResponse::decode(answer.response).map_err(|error| internal("reading a response", &error))

@@ -55,7 +55,7 @@ pub enum Incoming {
     /// The control leader has not answered yet.
     #[default]
     Pending,
-    /// There is no control leader, or it runs an earlier release.
+    /// There is no control leader.
     Unknown,
     /// What the node is waiting for.
     Expected(String),

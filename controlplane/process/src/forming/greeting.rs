@@ -8,7 +8,7 @@ use phoenixmldb_types::{ClusterId, GENERATION, NodeName, RaftId, Settings};
 #[derive(Clone, PartialEq, Debug)]
 pub struct Hello {
     pub member: Member,
-    /// A random number of the process, because two processes may have the identity of one disk. 0 from older releases.
+    /// A random number of the process, because two processes may have the identity of one disk.
     pub boot_id: u64,
     /// The node has the controller role.
     pub controller: bool,
@@ -20,8 +20,7 @@ pub struct Hello {
     pub peers: Vec<String>,
     /// The first voters of its cluster, once they are known.
     pub voters: Vec<Member>,
-    /// The settings of its cluster, or those that it was started with as long as there is none. `None` from older
-    /// releases.
+    /// The settings of its cluster, or those that it was started with as long as there is none. `None` from `join`.
     pub settings: Option<Settings>,
     /// The process takes part in Raft.
     pub running: bool,
