@@ -1,9 +1,9 @@
 //! The cluster as operators see it, made of the replicated state and heartbeats. Pure.
 
 use crate::backlogs::applied_position;
-use crate::event_text;
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::limits::{DATABASE_AHEAD_MS, DOWN_AFTER_MS, HEARTBEAT_INTERVAL_MS, LAGGING_ENTRIES};
+use crate::migrations::event_text;
 use crate::problems::{Observations, cause, data_losses, full, problems};
 use crate::trends::Trends;
 use phoenixmldb_proto::admin::{

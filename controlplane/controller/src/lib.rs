@@ -28,7 +28,7 @@
 //! | `quorum_loss` | whether and from which controller the control group may restart without its majority; pure |
 //! | `upgrade`, `generation` | whether an upgrade is complete or held, pure; and how the generation is raised |
 //! | `backups` | the running backups, from what their commands report to the nodes; pure |
-//! | `migrations` | how far the nodes are with rebuilding outdated data after an upgrade; pure |
+//! | `migrations` | events, which keep their first wording; the rebuilding of outdated data after an upgrade; pure |
 //! | `security`, `security_view` | operators close the cluster, or open it again; what nodes tell of certificates and callers, pure |
 //! | `maintenance` | operators take nodes out of service for a while |
 //! | `verbs` | what operators have asked for becomes an event |
@@ -40,7 +40,7 @@
 //! | `backlogs`, `incoming` | whether replicas keep up with applying their logs; whether a node has yet to receive replicas; pure |
 //! | [`cluster_view`], [`problems`] | what operators see, and what needs them; pure |
 //! | `link_faults` | which node or link explains the faults that nodes report; pure |
-//! | `log_ages`, `event_text`, `pins` | replication lag as a time; events as they are shown; pinned leaders; pure |
+//! | `log_ages`, `pins` | replication lag as a time; pinned leaders; pure |
 //! | [`machine`], [`state_file`] | the replicated state behind Raft, and its file |
 //! | [`membership`] | the cluster that a disk belongs to |
 //! | [`peers`], `json`, [`time_span`], [`limits`] | channels to other nodes; JSON in their messages; `3d 4h`; bounds |
@@ -64,7 +64,6 @@ mod copies;
 mod data_loss;
 mod deletions;
 pub mod disk_space;
-mod event_text;
 mod failed_moves;
 #[cfg(test)]
 mod fixture;

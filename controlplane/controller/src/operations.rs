@@ -7,11 +7,11 @@
 use crate::backups;
 use crate::balancing::{Balance, Standstill};
 use crate::copies::{PlacedGroup, Planner};
-use crate::event_text::{self, EventKind};
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::index_builds;
 use crate::limits::OPERATION_STEPS_MAX;
-use crate::migrations;
+use crate::migrations::event_text::{self, EventKind};
+use crate::migrations::rebuild;
 use crate::problems::subject;
 use crate::stalls::Stalls;
 use crate::votes::vote_steps;
@@ -52,7 +52,7 @@ pub(crate) fn operations(known: &Operations<'_>) -> Vec<OperationView> {
         .chain(view.rebalance())
         .chain(view.copies())
         .chain(indexes)
-        .chain(migrations::view(known.state, known.heartbeats).map(|(operation, steps)| with_steps(operation, steps)))
+        .chain(rebuild::view(known.state, known.heartbeats).map(|(operation, steps)| with_steps(operation, steps)))
         .chain(view.erasure())
         .chain(backups::views(known.state, known.heartbeats, known.now))
         .collect()

@@ -2,8 +2,8 @@
 //!
 //! `phoenixmldb_placement` chooses the nodes and the steps to them. Here is what the heartbeats say of each node.
 
-use crate::event_text::{self, EventKind};
 use crate::heartbeats::{Health, Heartbeats};
+use crate::migrations::event_text::{self, EventKind};
 use phoenixmldb_placement::{ControlNode, Future, NextVoters, VoteChanges, change_votes, next_voters};
 use phoenixmldb_raft::Peer;
 use phoenixmldb_state::{ClusterState, NodeRecord};

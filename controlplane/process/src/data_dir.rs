@@ -15,10 +15,10 @@
 //! | `raftdb.mark` | how long the write-ahead log of `raftdb` has to be |
 
 use crate::error::StartError;
+use crate::migrations::{MARKED_FORMAT, has_lost_intent};
 use crate::predecessor::acquire_when_released;
 use fs_err as fs;
 use phoenixmldb_raft::durable_file::write_durably;
-use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
 use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE};
 use phoenixmldb_types::{GENERATION, NodeName, RaftId};
 use serde::{Deserialize, Serialize};
@@ -28,9 +28,6 @@ use std::path::{Path, PathBuf};
 const FORMAT: u32 = 1;
 
 const IDENTITY_FILE: &str = "node.json";
-
-/// The format of `node.json` once it records a generation. Releases that do not know generations refuse it.
-const MARKED_FORMAT: u32 = 2;
 
 /// The version of a file, if it has one.
 #[derive(Deserialize)]
@@ -70,15 +67,9 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// What `init` or `join` has recorded. Earlier releases did not sync that file, so a power failure may have emptied it. A
-    /// member can do without it.
+    /// What `init` or `join` has recorded.
     pub(crate) fn intent(&self) -> Result<Option<BootstrapIntent>, StartError> {
-        let is_blank =
-            std::fs::read(self.path().join(INTENT_FILE)).is_ok_and(|bytes| bytes.iter().all(|byte| *byte == 0));
-        if is_blank && self.path().join("membership.json").exists() {
-            return Ok(None);
-        }
-        self.read(INTENT_FILE)
+        if has_lost_intent(&self.path) { Ok(None) } else { self.read(INTENT_FILE) }
     }
 
     /// Locks the folder, and creates it if it is missing. Errors: it is in use, or cannot be written.
@@ -156,7 +147,7 @@ impl DataDir {
     /// Records the cluster's generation, so that an earlier release refuses to start on this directory. Call it before
     /// anything uses that generation.
     pub fn mark_generation(&self, generation: u32) -> Result<(), StartError> {
-        if generation < FIRST_PUBLISHED_GENERATION {
+        if generation == 0 {
             return Ok(());
         }
         match self.read::<Identity>(IDENTITY_FILE)? {
@@ -277,9 +268,9 @@ mod tests {
             open.mark_generation(generation).unwrap();
             open.identity(&name("node1")).map(|identity| (identity.format, identity.raft_id))
         };
-        assert_eq!(format_after(10).unwrap(), (1, disk), "a rollback is still possible");
+        assert_eq!(format_after(0).unwrap(), (1, disk), "the cluster has no generation yet");
         assert_eq!(format_after(GENERATION).unwrap(), (2, disk));
-        assert_eq!(format_after(10).unwrap(), (2, disk));
+        assert_eq!(format_after(GENERATION - 1).unwrap(), (2, disk));
         assert!(format_after(GENERATION + 1).unwrap_err().to_string().contains("has been upgraded to generation"));
     }
 

@@ -11,6 +11,7 @@
 //! | [`process`] | starts a node, serves it, and stops it |
 //! | `find_cluster`, `duplicate_check`, `greet` | greets peers until the node has a cluster; ends one of two processes with the same identity |
 //! | `upgrade_window` | refuses to run beside a release that is too old |
+//! | `migrations` | what the data directories of earlier releases require |
 //! | [`forming`] | greetings, and what is decided from them; pure |
 //! | [`data_dir`], [`descriptors`], [`signals`], [`program`] | the folder; file descriptors; SIGTERM; log, errors and exit codes |
 //! | `json_log`, `log_queue` | fatal errors and panics as JSON; a log that cannot block the node |
@@ -55,6 +56,7 @@ pub mod limits;
 pub mod log_database;
 mod log_queue;
 pub mod metrics;
+mod migrations;
 pub mod ports;
 mod predecessor;
 pub mod process;

@@ -131,7 +131,7 @@ fn carry_out(access: &mut Access, change: &AccessChange, now_ms: u64) -> Result<
         }
         AccessChange::RemoveUser { name } => {
             let is_last = access.users.remove(name).is_some() && access.users.is_empty();
-            // Releases without trusted hosts apply the command regardless, and all replicas must agree.
+            // Until the cluster has trusted hosts, the previous release applies the command too, and never refuses.
             if is_last
                 && access.hosts.is_some()
                 && !access.requires_login

@@ -2,12 +2,12 @@
 //!
 //! A later release applies old log entries again after a restart, and replicas of several releases apply the same
 //! entry. So a rule, or the text of an event, that changes here would make replicas differ: it needs a command of its
-//! own.
+//! own, or an entry in [`Rules`].
 
 use crate::cluster::{ClusterState, Inconsistency, Leading, shorten, subject};
 use crate::command::{Command, Finding, LeaderChange};
 use crate::limits::{CALLS_MAX, CONTAINERS_MAX};
-use crate::migrations::IndexRules;
+use crate::migrations::Rules;
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
@@ -16,10 +16,9 @@ use crate::{
     access, balancing, certificates, controllers, deletions, indexes, lost_disks, maintenance, moving, nodes, placing,
     renames, restores, retention, rules, settings, splitting,
 };
-use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
 use phoenixmldb_types::migrations::IndexFormat;
 use phoenixmldb_types::xquery_module::is_system_container;
-use phoenixmldb_types::{ContainerId, ContainerOptions, Feature, GroupId, IndexChanges, MapContainer, Settings};
+use phoenixmldb_types::{ContainerId, ContainerOptions, GroupId, IndexChanges, MapContainer, Settings};
 
 /// Applies a command. A repeated call that has created, renamed or deleted a container changes nothing more: it gets
 /// its first outcome.
@@ -28,14 +27,10 @@ pub fn apply(state: &mut ClusterState, command: &Command) -> Outcome {
     if let Some((_, outcome)) = call_id.and_then(|id| state.calls.iter().find(|(known, _)| *known == id)) {
         return outcome.clone();
     }
-    let generation = state.cluster_generation();
-    let outcome = change(state, command).unwrap_or_else(Outcome::Refused);
+    let rules = Rules::of(state);
+    let outcome = change(state, command, rules).unwrap_or_else(Outcome::Refused);
     if !matches!(outcome, Outcome::Refused(_)) {
-        state.generation = state.generation.max(command.generation());
-    }
-    // Earlier releases do not count a new generation as a change of the map, and all replicas have to agree.
-    if state.cluster_generation() > generation.max(FIRST_PUBLISHED_GENERATION - 1) {
-        state.version += 1;
+        rules.advance(state, command);
     }
     if let (Some(id), Outcome::Container(_, true) | Outcome::ContainerDeleted(Some(_))) = (call_id, &outcome) {
         state.calls.push_back((id, outcome.clone()));
@@ -46,7 +41,7 @@ pub fn apply(state: &mut ClusterState, command: &Command) -> Outcome {
     outcome
 }
 
-fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusal> {
+fn change(state: &mut ClusterState, command: &Command, rules: Rules) -> Result<Outcome, Refusal> {
     if state.identity.is_none() && !matches!(command, Command::Form { .. }) {
         return Err(Refusal::NotFormed);
     }
@@ -68,7 +63,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
             state.record(*now_ms, Level::Info, "control", &format!("cluster {cluster_id} formed"), "control");
             Ok(Outcome::Done)
         }
-        Command::Register { node, version, now_ms } => nodes::register(state, node, version, *now_ms),
+        Command::Register { node, version, now_ms } => nodes::register(state, node, version, rules, *now_ms),
         Command::Place { shards, clock, now_ms } => placing::place(state, shards, clock, *now_ms),
         Command::CreateContainer {
             name,
@@ -88,7 +83,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
                 placement: placement.clone(),
             };
             if let Some(known) = state.containers.get(name) {
-                // The placement of a system container depends on the release that has created it.
+                // A system container keeps the placement that it was created with.
                 let placement = if is_system_container(name.as_str()) { &known.placement } else { placement };
                 let options = ContainerOptions { placement: placement.clone(), ..options };
                 return if *if_not_exists && known.options() == options {
@@ -104,11 +99,10 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
             let id = ContainerId(state.next_container);
             let ContainerOptions { strip_whitespace, shard_key_path, indexes, placement } = options;
             let (name, created_ms) = (name.clone(), *now_ms);
-            let rules = IndexRules::new(state.cluster_generation());
             let first_format = if indexes.is_empty() { IndexFormat::default() } else { rules.first_format() };
             let index_changes = IndexChanges { first_format, ..IndexChanges::default() };
             let has_scalar_keys =
-                shard_key_path.is_some() && state.supports(Feature::TypedJson) && !state.restores.contains_key(&name);
+                shard_key_path.is_some() && rules.requires_scalar_keys() && !state.restores.contains_key(&name);
             let container = MapContainer {
                 name: name.clone(),
                 id,
@@ -173,10 +167,10 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
         Command::Arrange { shards, clock, now_ms } => placing::arrange(state, shards, clock, *now_ms),
         Command::BeginMoves { moves, reason, now_ms } => moving::begin(state, moves, reason, *now_ms),
         Command::EndMove { group, from, now_ms } => Ok(moving::end(state, *group, from, *now_ms)),
-        Command::SetDraining { node, draining, now_ms } => moving::set_draining(state, node, *draining, *now_ms),
+        Command::SetDraining { node, draining, now_ms } => moving::set_draining(state, node, *draining, rules, *now_ms),
         Command::RequestSplit { goal, now_ms } => splitting::request(state, *goal, *now_ms),
         Command::BeginSplit { shard, into, cuts, goal, reason, now_ms } => {
-            splitting::begin(state, PlannedSplit { shard: *shard, into: *into }, cuts, *goal, reason, *now_ms)
+            splitting::begin(state, PlannedSplit { shard: *shard, into: *into }, cuts, *goal, reason, rules, *now_ms)
         }
         Command::CancelSplit { shard, by_operator, reason, now_ms } => {
             Ok(splitting::cancel(state, *shard, *by_operator, reason, *now_ms))
@@ -196,19 +190,19 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
         Command::SetControllers { added, removed, reason, now_ms } => {
             controllers::set(state, added, removed, reason, *now_ms)
         }
-        Command::Drain { node, now_ms } => controllers::drain(state, node, *now_ms),
-        Command::ReplaceDisk { node, former, now_ms } => nodes::replace_disk(state, node, former, *now_ms),
+        Command::Drain { node, now_ms } => controllers::drain(state, node, rules, *now_ms),
+        Command::ReplaceDisk { node, former, now_ms } => nodes::replace_disk(state, node, former, rules, *now_ms),
         Command::SetMaintenance { nodes, begins, now_ms } => maintenance::set(state, nodes, *begins, *now_ms),
-        Command::AcceptDataLoss { shards, now_ms } => lost_disks::accept_data_loss(state, shards, *now_ms),
-        Command::RecordLoss { loss, now_ms } => lost_disks::record_loss(state, loss, *now_ms),
-        Command::RecordRepair { timeline, now_ms } => Ok(lost_disks::record_repair(state, *timeline, *now_ms)),
-        Command::ChangeIndexes { container, change, now_ms, .. } => indexes::change(state, container, change, *now_ms),
-        Command::CompleteIndexes { all, known_by_all, now_ms } => {
-            Ok(indexes::complete(state, all, *known_by_all, *now_ms))
+        Command::AcceptDataLoss { shards, now_ms } => lost_disks::restart_shards(state, shards, rules, *now_ms),
+        Command::RecordLoss { loss, now_ms } => lost_disks::record_loss(state, loss, rules, *now_ms),
+        Command::RecordRepair { timeline, now_ms } => Ok(lost_disks::record_repair(state, *timeline, rules, *now_ms)),
+        Command::ChangeIndexes { container, change, now_ms, .. } => {
+            indexes::change(state, container, change, rules, *now_ms)
         }
+        Command::CompleteIndexes { all, now_ms, .. } => Ok(indexes::complete(state, all, *now_ms)),
         Command::SetChain { chain, now_ms } => Ok(certificates::set_chain(state, chain, *now_ms)),
         Command::TrustAuthorities { node, user, now_ms } => Ok(certificates::trust(state, node, user, *now_ms)),
-        Command::SetSecurityLevel { level, now_ms } => certificates::set_level(state, *level, *now_ms),
+        Command::SetSecurityLevel { level, now_ms } => certificates::set_level(state, *level, rules, *now_ms),
         Command::SecureNodes { step, now_ms } => certificates::secure_nodes(state, step, *now_ms),
         Command::ChangeAccess { change, by, now_ms } => access::change(state, change, by, *now_ms),
         Command::BeginRestore { containers, restore, now_ms } => restores::begin(state, containers, restore, *now_ms),
@@ -217,7 +211,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
         }
         Command::RecordBackup { backup, now_ms } => {
             // A backup with --at, or one that took long, may show an earlier moment than the last one. A record in
-            // the future comes from a wrong clock. Releases before 0.4.0 keep it, which affects only what they report.
+            // the future comes from a wrong clock.
             if state.last_backup.is_none_or(|last| last.at_ms < backup.at_ms || last.at_ms > *now_ms) {
                 state.last_backup = Some(*backup);
             }

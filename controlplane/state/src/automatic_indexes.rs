@@ -4,7 +4,7 @@
 //! step. Restarts and failovers therefore do not reset it, and a shutdown of any length counts as one hour.
 
 use crate::index_list::{add, remove};
-use crate::migrations::IndexRules;
+use crate::migrations::Rules;
 use phoenixmldb_types::limits::{AUTOMATIC_INDEX_IDLE_HOURS_MAX, DECLINED_INDEXES_MAX};
 use phoenixmldb_types::{DeclaredIndex, DeclinedIndex, IndexDefinition, IndexKey, IndexPath, MapContainer};
 
@@ -44,7 +44,7 @@ fn has_ages(container: &MapContainer) -> bool {
 pub(crate) fn create(
     container: &mut MapContainer,
     wanted: &[IndexDefinition],
-    rules: IndexRules,
+    rules: Rules,
     now_ms: u64,
 ) -> Vec<String> {
     let mut names = Vec::new();
@@ -70,7 +70,7 @@ pub(crate) fn mark_used(container: &mut MapContainer, used: &[IndexKey]) {
 }
 
 /// Makes way for an index that a user declares. Returns true if an automatic index has become that index.
-pub(crate) fn hand_over(container: &mut MapContainer, declared: &IndexDefinition, rules: IndexRules) -> bool {
+pub(crate) fn hand_over(container: &mut MapContainer, declared: &IndexDefinition, rules: Rules) -> bool {
     let is_same = |index: &&mut DeclaredIndex| {
         index.is_automatic() && index.definition.has_same_entries(declared) && rules.may_take_over(index)
     };

@@ -4,10 +4,11 @@
 use crate::access_change::AccessRefusal;
 use crate::cluster::ClusterState;
 use crate::command::NodeSecurityStep;
+use crate::migrations::Rules;
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
-use phoenixmldb_types::{Feature, SecurityLevel};
+use phoenixmldb_types::SecurityLevel;
 
 /// Most authorities of a kind whose certificates count at the same time: a new one, and the old one until all nodes have a
 /// certificate of the new one.
@@ -43,12 +44,17 @@ pub(crate) fn set_chain(state: &mut ClusterState, chain: &str, now_ms: u64) -> O
 }
 
 /// Closes the cluster, or opens it again.
-pub(crate) fn set_level(state: &mut ClusterState, level: SecurityLevel, now_ms: u64) -> Result<Outcome, Refusal> {
+pub(crate) fn set_level(
+    state: &mut ClusterState,
+    level: SecurityLevel,
+    rules: Rules,
+    now_ms: u64,
+) -> Result<Outcome, Refusal> {
     let before = state.security.level;
     if level > SecurityLevel::Open && state.security.node_authorities.is_empty() {
         return Err(Refusal::NoAuthority);
     }
-    if level < SecurityLevel::Peers && before >= SecurityLevel::Peers && state.supports(Feature::SecureDefaults) {
+    if level < SecurityLevel::Peers && before >= SecurityLevel::Peers && rules.keeps_mutual_tls() {
         return Err(Refusal::MutualTlsStays);
     }
     if level >= SecurityLevel::Peers && std::mem::take(&mut state.security.admits_named_nodes) {

@@ -8,7 +8,7 @@ use crate::node_state::{Level, NodeState};
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use crate::split_goal::SplitGoal;
-use phoenixmldb_types::generation::{BASELINE_GENERATION, FIRST_PUBLISHED_GENERATION, Feature};
+use phoenixmldb_types::generation::{BASELINE_GENERATION, Feature};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
@@ -53,7 +53,7 @@ pub struct NodeRecord {
     /// The node is being removed: its copies move to other nodes first.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub draining: bool,
-    /// Meaningful only while the node is draining. `None` if that began before [`Feature::RecordedRemovals`].
+    /// Meaningful only while the node is draining. `None`: only an event tells how that began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removal: Option<Removal>,
     /// Since when the node is in maintenance, in milliseconds since 1970. Others lead what it would lead, and it gets no
@@ -146,7 +146,7 @@ pub struct ClusterState {
     /// 1970.
     #[serde(default)]
     pub announced: BTreeMap<NodeName, u64>,
-    /// The announced nodes that have lost a disk since [`Feature::RecordedRemovals`].
+    /// The announced nodes that have lost a disk.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub awaited: BTreeSet<NodeName>,
     /// Disks of removed nodes, with the names of these nodes. They may not come back.
@@ -258,10 +258,7 @@ impl ClusterState {
             settings: self.settings.clone(),
             security: self.security.clone(),
             access: self.access.clone(),
-            // Earlier generations are reached without a new version of the map.
-            generation: Some(self.cluster_generation())
-                .filter(|reached| *reached >= FIRST_PUBLISHED_GENERATION)
-                .unwrap_or(0),
+            generation: self.published_generation(),
         })
     }
 
@@ -271,7 +268,7 @@ impl ClusterState {
         self.generation.min(self.index_generation)
     }
 
-    /// Whether every member understands the feature.
+    /// Whether every member understands the feature. Only a proposer asks: a rule asks [`Rules`](crate::Rules).
     #[must_use]
     pub fn supports(&self, feature: Feature) -> bool {
         self.cluster_generation() >= feature.generation()

@@ -60,7 +60,7 @@ pub enum Command {
         name: ContainerName,
         /// Accept that there is no container of this name.
         if_exists: bool,
-        /// The present, from which the container is retained. `None` until the cluster is upgraded: it is gone at once.
+        /// The present, from which the container is retained. `None`: it is gone at once.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         at: Option<Timestamp>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -167,8 +167,7 @@ pub enum Command {
     },
     /// A backup of all containers is whole.
     RecordBackup { backup: Backup, now_ms: u64 },
-    /// The majority of these shards is lost for good, and each goes on from one copy. What only the others had is lost. Without
-    /// shards it changes nothing.
+    /// Restarts shards as [`Command::RecordLoss`] does, without recording the loss. It occurs only in old logs.
     AcceptDataLoss {
         /// With one copy each: one that is left, or an empty one.
         shards: Vec<Arrangement>,
@@ -185,7 +184,7 @@ pub enum Command {
     /// All shards have completed indexes. Without any it changes nothing else.
     CompleteIndexes {
         all: Vec<CompleteIndexes>,
-        /// Every data node knows definitions of indexes up to this generation of commands.
+        /// The generation that every member has reached.
         known_by_all: u32,
         now_ms: u64,
     },
@@ -226,7 +225,7 @@ pub enum Command {
     RenameContainer {
         name: ContainerName,
         new_name: ContainerName,
-        /// The present, for reads at a time that use the name. `None` until the cluster is upgraded.
+        /// The present, for reads at a time that use the name.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         at: Option<Timestamp>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -239,7 +238,7 @@ pub enum Command {
     UpdateContainer {
         name: ContainerName,
         change: RetentionChange,
-        /// The present, for backups of earlier times. `None` until the cluster is upgraded.
+        /// The present, for backups of earlier times.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         at: Option<Timestamp>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -282,7 +281,7 @@ pub enum Command {
     EndSplit { epoch: Epoch, is_complete: bool, now_ms: u64 },
     /// As [`Command::CancelSplit`], for a split that would fail again: the request is withdrawn, and automatic splits pause.
     GiveUpSplit { reason: String, now_ms: u64 },
-    /// Begins a new timeline. It replaces [`Command::AcceptDataLoss`] once the cluster is upgraded.
+    /// Begins a new timeline.
     RecordLoss { loss: Loss, now_ms: u64 },
     /// What spans shards is consistent again, after all losses up to this timeline.
     RecordRepair { timeline: u64, now_ms: u64 },

@@ -4,6 +4,7 @@
 //! opens its copy of the group. A node that loses its vote is written down last, because it then deletes its copy.
 
 use crate::cluster::ClusterState;
+use crate::migrations::Rules;
 use crate::moving::begin_or_cancel_draining;
 use crate::node_state::Level;
 use crate::outcome::Outcome;
@@ -38,10 +39,10 @@ pub(crate) fn set(
 }
 
 /// Begins to remove a node. Another controller has to stay.
-pub(crate) fn drain(state: &mut ClusterState, node: &NodeName, now_ms: u64) -> Result<Outcome, Refusal> {
+pub(crate) fn drain(state: &mut ClusterState, node: &NodeName, rules: Rules, now_ms: u64) -> Result<Outcome, Refusal> {
     let votes = |name: &NodeName| state.nodes.get(name).is_some_and(|known| known.node.controller && !known.draining);
     if votes(node) && !state.nodes.keys().any(|name| name != node && votes(name)) {
         return Err(Refusal::LastController(node.to_string()));
     }
-    begin_or_cancel_draining(state, node, true, now_ms)
+    begin_or_cancel_draining(state, node, true, rules, now_ms)
 }

@@ -1,6 +1,6 @@
 //! Adds indexes to a container and removes them.
 
-use crate::migrations::IndexRules;
+use crate::migrations::Rules;
 use phoenixmldb_types::{DeclaredIndex, IndexDefinition, IndexKey, MapContainer};
 
 pub(crate) fn remove(container: &mut MapContainer, index: &DeclaredIndex) {
@@ -14,7 +14,7 @@ pub(crate) fn remove(container: &mut MapContainer, index: &DeclaredIndex) {
 }
 
 /// Adds an index under a new version and a key that no other index of the container has had.
-pub(crate) fn add(container: &mut MapContainer, definition: IndexDefinition, rules: IndexRules) -> &mut DeclaredIndex {
+pub(crate) fn add(container: &mut MapContainer, definition: IndexDefinition, rules: Rules) -> &mut DeclaredIndex {
     let first: Vec<IndexKey> = container.indexes.iter().map(|index| index.first_key()).collect();
     let changes = &mut container.index_changes;
     let key = loop {

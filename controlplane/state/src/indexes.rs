@@ -7,37 +7,36 @@ use crate::automatic_indexes;
 use crate::cluster::ClusterState;
 use crate::command::CompleteIndexes;
 use crate::index_list::{add, remove};
-use crate::migrations::{IndexRules, release_replaced};
+use crate::migrations::{Rules, release_replaced};
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use crate::value_directories;
 use phoenixmldb_types::limits::INDEXES_MAX;
-use phoenixmldb_types::{ContainerName, DirectoryState, Feature, IndexChange, MapContainer, ValueDirectory};
+use phoenixmldb_types::{ContainerName, DirectoryState, IndexChange, MapContainer, ValueDirectory};
 
 /// Changes the indexes of a container. The outcome says whether anything was left to change.
 pub(crate) fn change(
     state: &mut ClusterState,
     name: &ContainerName,
     change: &IndexChange,
+    rules: Rules,
     now_ms: u64,
 ) -> Result<Outcome, Refusal> {
-    let generation = state.cluster_generation();
-    let rules = IndexRules::of_change(generation, change);
     let Some(container) = state.containers.get_mut(name) else {
         return Err(Refusal::ContainerNotFound(name.to_string()));
     };
     let before = container.index_changes.clone();
     let complete = container.complete_indexes();
     let listed = container.all_indexes();
-    let text = change_container(container, change, generation, now_ms)?;
+    let text = change_container(container, change, rules, now_ms)?;
     if matches!(change, IndexChange::Rebuild { .. }) {
         if rules.keeps_order() {
             // Listings and exports show the order, so a rebuild must not change it.
             let added = &mut container.index_changes.added;
             added.sort_by_key(|index| listed.iter().position(|old| old.definition == index.definition));
         }
-        rules.keep_replaced(container, complete);
+        rules.for_change(change).keep_replaced(container, complete);
     }
     release_replaced(container);
     let changed = container.clone();
@@ -66,10 +65,10 @@ pub(crate) fn change(
 pub fn change_container(
     container: &mut MapContainer,
     change: &IndexChange,
-    generation: u32,
+    rules: impl Into<Rules>,
     now_ms: u64,
 ) -> Result<Option<String>, Refusal> {
-    let rules = IndexRules::of_change(generation, change);
+    let rules = rules.into().for_change(change);
     let (all, name) = (container.all_indexes(), container.name.to_string());
     let named = |wanted: &str| all.iter().find(|index| index.definition.name() == wanted).cloned();
     let missing = |wanted: &str| Refusal::IndexNotFound {
@@ -197,11 +196,7 @@ pub fn change_container(
 }
 
 /// Notes that all shards have completed indexes. A container that has changed since, or is gone, is left out.
-pub(crate) fn complete(state: &mut ClusterState, all: &[CompleteIndexes], known_by_all: u32, now_ms: u64) -> Outcome {
-    if known_by_all >= Feature::Timelines.generation() && state.shards.describe_earlier_loss() {
-        state.version += 1;
-    }
-    state.index_generation = state.index_generation.max(known_by_all);
+pub(crate) fn complete(state: &mut ClusterState, all: &[CompleteIndexes], now_ms: u64) -> Outcome {
     for CompleteIndexes { container: id, version } in all {
         let is_wanted = |container: &&mut MapContainer| {
             container.id == *id && container.index_changes.version == *version && container.index_changes.is_building()
@@ -276,33 +271,6 @@ pub(crate) mod tests {
         assert_eq!(used(&container), ["total", "prices"]);
         let other = change_container(&mut container, &create("prices: price"), GENERATION, 7).unwrap_err();
         assert!(matches!(other, Refusal::IndexExists { .. }), "{other}");
-    }
-
-    #[test]
-    fn earlier_generations_keep_an_index_until_its_successor_is_built() {
-        let keys =
-            |indexes: Vec<phoenixmldb_types::DeclaredIndex>| Vec::from_iter(indexes.iter().map(|index| index.key));
-        let mut container = orders();
-        let old = container.complete_indexes();
-        assert!(done(&mut container, &IndexChange::Rebuild { name: None, words_version: 0, converts: None }));
-        IndexRules::new(Feature::CoveringIndexes.generation()).keep_replaced(&mut container, old.clone());
-        release_replaced(&mut container);
-        let new = keys(container.all_indexes());
-        assert_eq!(
-            (container.complete_indexes(), keys(container.stored_indexes())),
-            (old.clone(), vec![new[0], old[0].key])
-        );
-
-        let mut dropped = container.clone();
-        assert!(done(&mut dropped, &IndexChange::Drop { name: "total".to_owned(), if_exists: false }));
-        release_replaced(&mut dropped);
-        assert!(dropped.stored_indexes().is_empty() && !dropped.index_changes.is_building());
-
-        let version = container.index_changes.version;
-        container.index_changes.built = version;
-        release_replaced(&mut container);
-        assert_eq!([container.complete_indexes(), container.stored_indexes()].map(keys), [new.clone(), new]);
-        assert!(container.index_changes.version > version && !container.index_changes.is_building());
     }
 
     #[test]

@@ -35,7 +35,7 @@
 //! | `balancing_mode` | whether that happens |
 //! | [`cluster`], [`node_state`] | the state itself, and the rules that always hold |
 //! | [`settings`], `units` | one table row for each setting; how durations and shares are written |
-//! | `migrations` | the rules for indexes in each generation, which old logs need |
+//! | `migrations` | the generation of each command, and the [`Rules`] of each generation, which old logs need |
 //! | `encoding`, [`limits`] | JSON with a version; bounds |
 //!
 //! No clock, no I/O: time comes in the command. Commands and snapshots are JSON with a version, because they are few
@@ -55,7 +55,6 @@ pub mod command;
 mod controllers;
 mod deletions;
 mod encoding;
-mod generation;
 mod index_list;
 mod indexes;
 pub mod limits;
@@ -97,6 +96,7 @@ pub use encoding::DecodeError;
 pub use indexes::change_container;
 pub use lost_disks::node_of_lost_disk;
 pub use maintenance::other_leaders;
+pub use migrations::Rules;
 pub use node_state::{Level, NodeState};
 pub use outcome::Outcome;
 pub use recovery::{Recovered, Recovery};

@@ -3,17 +3,14 @@
 
 use crate::cluster::{ClusterState, subject};
 use crate::command::{Arrangement, Loss};
-use crate::migrations::IndexRules;
+use crate::migrations::{Rules, removals};
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::placing::check_replicas;
 use crate::refusal::Refusal;
 use crate::value_directories;
 use phoenixmldb_types::shard_map::Replica;
-use phoenixmldb_types::{Feature, GroupId, NodeName, Timestamp};
-
-/// Begins the event of a node whose disk is given up. Before [`Feature::RecordedRemovals`], only the event says so.
-pub(crate) const DISK_LOST: &str = "its disk is lost";
+use phoenixmldb_types::{GroupId, NodeName, Timestamp};
 
 /// The node whose lost disk has this name: `node3` for `node3-old` and `node3-old2`.
 #[must_use]
@@ -28,25 +25,15 @@ impl ClusterState {
     pub fn lost_disk_of<'a>(&self, name: &'a NodeName) -> Option<&'a str> {
         let node = node_of_lost_disk(name)?;
         let record = self.nodes.get(name).filter(|record| record.draining)?;
-        if let Some(removal) = record.removal {
-            return removal.is_lost_disk.then_some(node);
-        }
-        let is_awaited = self.announced.keys().any(|known| known.as_str() == node);
-        let told = format!("and {name} is removed");
-        let was_lost = self.events.iter().any(|event| event.subject == node && event.text.ends_with(&told));
-        (is_awaited || was_lost).then_some(node)
+        let removal = record.removal;
+        removal.map_or_else(|| removals::is_lost_disk(self, node, name), |known| known.is_lost_disk).then_some(node)
     }
 
     /// Nodes whose disks were given up, and that have not come back with another one.
     pub fn awaited_nodes(&self) -> impl Iterator<Item = &NodeName> {
-        let was_lost = |node: &NodeName, since_ms: u64| {
-            let mut events =
-                self.events.iter().filter(|event| event.time_ms == since_ms && event.subject == node.as_str());
-            events.any(|event| event.text.starts_with(DISK_LOST))
-        };
         self.announced
             .iter()
-            .filter(move |(node, since_ms)| self.awaited.contains(*node) || was_lost(node, **since_ms))
+            .filter(|(node, since_ms)| self.awaited.contains(*node) || removals::is_awaited(self, node, **since_ms))
             .map(|(node, _)| node)
     }
 
@@ -61,9 +48,10 @@ impl ClusterState {
 }
 
 /// Leaves each of these shards with a single copy.
-pub(crate) fn accept_data_loss(
+pub(crate) fn restart_shards(
     state: &mut ClusterState,
     shards: &[Arrangement],
+    rules: Rules,
     now_ms: u64,
 ) -> Result<Outcome, Refusal> {
     check_replicas(state, shards.iter().flat_map(|one| &one.replicas)).map_err(Refusal::BadPlan)?;
@@ -74,7 +62,7 @@ pub(crate) fn accept_data_loss(
             wrong.shard
         )));
     }
-    if state.supports(Feature::Changes) {
+    if rules.begins_timelines() {
         state.shards.begin_timeline(now_ms);
     }
     for Arrangement { shard, replicas } in shards {
@@ -100,10 +88,15 @@ pub(crate) fn accept_data_loss(
     Ok(Outcome::Done)
 }
 
-pub(crate) fn record_loss(state: &mut ClusterState, loss: &Loss, now_ms: u64) -> Result<Outcome, Refusal> {
+pub(crate) fn record_loss(
+    state: &mut ClusterState,
+    loss: &Loss,
+    rules: Rules,
+    now_ms: u64,
+) -> Result<Outcome, Refusal> {
     check_replicas(state, loss.oracle.iter()).map_err(Refusal::BadPlan)?;
     if !loss.shards.is_empty() {
-        accept_data_loss(state, &loss.restarts, now_ms)?;
+        restart_shards(state, &loss.restarts, rules, now_ms)?;
         state.shards.record_loss(loss.shards.clone(), loss.intact_until, loss.resumed_at);
         let shards: Vec<String> = loss.shards.iter().map(ToString::to_string).collect();
         let text = format!("a new timeline begins, because commits may have been lost in shard {}", shards.join(", "));
@@ -124,10 +117,9 @@ pub(crate) fn restart_oracle(state: &mut ClusterState, replica: &Replica, floor:
     state.record(now_ms, Level::Warn, "clock", &text, "operator");
 }
 
-pub(crate) fn record_repair(state: &mut ClusterState, timeline: u64, now_ms: u64) -> Outcome {
+pub(crate) fn record_repair(state: &mut ClusterState, timeline: u64, rules: Rules, now_ms: u64) -> Outcome {
     if state.shards.timeline() == timeline && state.shards.awaits_repair() {
         state.shards.losses.iter_mut().for_each(|loss| loss.is_repaired = true);
-        let rules = IndexRules::new(state.cluster_generation());
         let deleted = state.deleted.containers.iter_mut().map(|deleted| &mut deleted.container);
         for container in state.containers.values_mut().chain(deleted) {
             value_directories::rebuild(container, |known| !value_directories::is_canceled(known), rules, now_ms);

@@ -11,12 +11,13 @@
 
 use crate::cluster::{ClusterState, Move, Removal, subject};
 use crate::command::Relocation;
+use crate::migrations::Rules;
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::placing::{added, check_replicas};
 use crate::refusal::Refusal;
 use phoenixmldb_types::shard_map::{Replica, Shard};
-use phoenixmldb_types::{Feature, GroupId, NodeName};
+use phoenixmldb_types::{GroupId, NodeName};
 use std::collections::BTreeSet;
 
 /// Checks a plan against the state and turns it into a move. Error: the broken rule.
@@ -95,13 +96,14 @@ pub(crate) fn set_draining(
     state: &mut ClusterState,
     node: &NodeName,
     draining: bool,
+    rules: Rules,
     now_ms: u64,
 ) -> Result<Outcome, Refusal> {
     let begins = draining && state.nodes.get(node).is_some_and(|record| !record.draining);
     if begins && state.nodes.get(node).is_some_and(|record| record.node.controller) {
         return Err(Refusal::NodeVotes(node.to_string()));
     }
-    begin_or_cancel_draining(state, node, draining, now_ms)
+    begin_or_cancel_draining(state, node, draining, rules, now_ms)
 }
 
 /// As [`set_draining`], whether the node votes in the control group or not.
@@ -109,6 +111,7 @@ pub(crate) fn begin_or_cancel_draining(
     state: &mut ClusterState,
     node: &NodeName,
     draining: bool,
+    rules: Rules,
     now_ms: u64,
 ) -> Result<Outcome, Refusal> {
     let Some(record) = state.nodes.get(node) else {
@@ -132,7 +135,7 @@ pub(crate) fn begin_or_cancel_draining(
         true => format!("is to go: {replicas} copies move to other nodes first"),
         false => "is to stay".to_owned(),
     };
-    let is_recorded = draining && state.supports(Feature::RecordedRemovals);
+    let is_recorded = draining && rules.records_removals();
     if let Some(record) = state.nodes.get_mut(node) {
         record.draining = draining;
         record.removal = is_recorded.then_some(Removal { since_ms: now_ms, replicas, is_lost_disk: false });

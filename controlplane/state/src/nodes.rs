@@ -2,12 +2,12 @@
 
 use crate::cluster::{ClusterState, NodeRecord, Removal, shorten};
 use crate::limits::{ADDRESS_BYTES_MAX, NODES_MAX, REMOVED_MAX};
-use crate::lost_disks::DISK_LOST;
+use crate::migrations::Rules;
 use crate::node_state::{Level, NodeState};
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use phoenixmldb_types::limits::IDENTIFIER_BYTES_MAX;
-use phoenixmldb_types::{Feature, MapNode, NodeName};
+use phoenixmldb_types::{MapNode, NodeName};
 
 /// Checks the description that a node registers with.
 fn check_node(node: &MapNode, version: &str) -> Result<(), Refusal> {
@@ -80,6 +80,7 @@ pub(crate) fn register(
     state: &mut ClusterState,
     node: &MapNode,
     version: &str,
+    rules: Rules,
     now_ms: u64,
 ) -> Result<Outcome, Refusal> {
     check_node(node, version)?;
@@ -106,8 +107,8 @@ pub(crate) fn register(
     let text = match state.nodes.get(&node.name) {
         Some(known) => {
             record = NodeRecord { node: record.node, version: record.version, ..known.clone() };
-            // The vote in the command may predate a change of the voters. Earlier releases apply it all the same.
-            if state.supports(Feature::KeptVotes) {
+            // The vote in the command may predate a change of the voters.
+            if rules.keeps_votes() {
                 record.node.controller = known.node.controller;
             }
             if *known == record {
@@ -140,6 +141,7 @@ pub(crate) fn replace_disk(
     state: &mut ClusterState,
     node: &NodeName,
     former: &NodeName,
+    rules: Rules,
     now_ms: u64,
 ) -> Result<Outcome, Refusal> {
     if state.nodes.contains_key(former) || state.announced.contains_key(former) {
@@ -152,7 +154,7 @@ pub(crate) fn replace_disk(
     record.node.name.clone_from(former);
     record.draining = true;
     let replicas = state.copies_on(node);
-    if state.supports(Feature::RecordedRemovals) {
+    if rules.records_removals() {
         record.removal = Some(Removal { since_ms: now_ms, replicas, is_lost_disk: true });
         state.awaited.insert(node.clone());
     }
@@ -165,7 +167,7 @@ pub(crate) fn replace_disk(
         copy.node.clone_from(former);
     }
     state.version += 1;
-    let text = format!("{DISK_LOST}: {replicas} copies are made again, and {former} is removed");
+    let text = format!("its disk is lost: {replicas} copies are made again, and {former} is removed");
     state.record(now_ms, Level::Warn, node.as_str(), &text, "operator");
     Ok(Outcome::Done)
 }

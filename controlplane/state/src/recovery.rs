@@ -11,11 +11,12 @@
 use crate::cluster::{ClusterState, NodeRecord};
 use crate::limits::{RECOVERY_LEAP_MIN, RECOVERY_TIMESTAMP_MARGIN_MS};
 use crate::lost_disks::restart_oracle;
+use crate::migrations::Rules;
 use crate::node_state::{Level, NodeState};
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
-    ClusterMap, ContainerId, ContainerName, Epoch, Feature, GroupId, MapContainer, MapNode, NodeName, RaftId, ShardId,
-    ShardMap, Timestamp,
+    ClusterMap, ContainerId, ContainerName, Epoch, GroupId, MapContainer, MapNode, NodeName, RaftId, ShardId, ShardMap,
+    Timestamp,
 };
 use std::collections::BTreeSet;
 
@@ -49,7 +50,7 @@ impl Recovery<'_> {
         let renamed_containers = self.keep_unlisted_containers(&mut state)?;
         state.shards.recovered_from = Some(state.version);
         state.version += RECOVERY_LEAP_MIN;
-        if state.supports(Feature::Undeletion) {
+        if Rules::of(&state).retains_deletions() {
             // A shard may have heard of a deletion that no surviving map has.
             state.deleted.revision = state.version;
         }

@@ -2,12 +2,13 @@
 
 use crate::cluster::{ClusterState, SplitRequest};
 use crate::limits::AUTOMATIC_SPLITS_PAUSE_MS;
+use crate::migrations::Rules;
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use crate::split_goal::{PlannedSplit, SplitGoal};
 use phoenixmldb_types::limits::{SHARDS_MAX, SPLIT_CHILDREN_MAX};
-use phoenixmldb_types::{Epoch, Feature, GroupId, ShardId};
+use phoenixmldb_types::{Epoch, GroupId, ShardId};
 
 impl ClusterState {
     /// Whether the group is the parent or a child of a running split. Its replicas stay where they are until that ends.
@@ -68,6 +69,7 @@ pub(crate) fn begin(
     cuts: &[u64],
     goal: Option<SplitGoal>,
     reason: &str,
+    rules: Rules,
     now_ms: u64,
 ) -> Result<Outcome, Refusal> {
     state.check_split_goal(SplitGoal::Shard { shard, into })?;
@@ -75,8 +77,8 @@ pub(crate) fn begin(
         return Err(Refusal::BadPlan(format!("a replica of shard {shard} is being moved")));
     }
     let is_first = state.shards.splits.is_empty();
-    let is_allowed = goal == state.splitting.request.map(|request| request.goal)
-        && (is_first || state.supports(Feature::ParallelSplits));
+    let is_allowed =
+        goal == state.splitting.request.map(|request| request.goal) && (is_first || rules.splits_in_parallel());
     if !is_allowed || !state.shards.begin_split_at(shard, into, cuts) {
         return Err(Refusal::SplitRunning);
     }

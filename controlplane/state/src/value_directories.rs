@@ -1,6 +1,6 @@
 //! The steps of [value directories](phoenixmldb_types::value_directory).
 
-use crate::migrations::IndexRules;
+use crate::migrations::Rules;
 use phoenixmldb_types::value_directory::{BuildPart, DirectoryStep};
 use phoenixmldb_types::{DirectoryState, IndexDefinition, IndexScope, MapContainer, Timestamp, ValueDirectory};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ fn change(container: &mut MapContainer, now_ms: u64, next: impl Fn(&ValueDirecto
     }
 }
 
-pub(crate) fn create(container: &mut MapContainer, definition: &IndexDefinition, rules: IndexRules, now_ms: u64) {
+pub(crate) fn create(container: &mut MapContainer, definition: &IndexDefinition, rules: Rules, now_ms: u64) {
     if definition.scope() != IndexScope::Local {
         let directory = ValueDirectory::new(definition.clone(), fence(container, now_ms));
         container.index_changes.directories.push(ValueDirectory { format: rules.directory_format(), ..directory });
@@ -39,7 +39,7 @@ pub(crate) fn create(container: &mut MapContainer, definition: &IndexDefinition,
 pub(crate) fn rebuild(
     container: &mut MapContainer,
     is_chosen: impl Fn(&ValueDirectory) -> bool,
-    rules: IndexRules,
+    rules: Rules,
     now_ms: u64,
 ) {
     let is_chosen = |directory: &ValueDirectory| directory.is_primary() && is_chosen(directory);

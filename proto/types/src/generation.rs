@@ -12,9 +12,6 @@ pub const GENERATION: u32 = 15;
 /// cluster serves only once it has reached this generation.
 pub const BASELINE_GENERATION: u32 = 14;
 
-/// The first generation that cluster maps and data directories record. Replicated rules depend on this number.
-pub const FIRST_PUBLISHED_GENERATION: u32 = 11;
-
 /// The next step when a feature is not available yet.
 pub const COMPLETE_UPGRADE: &str = "upgrade all nodes; then, if the upgrade is held, run: phoenixmldb-cluster finalize";
 

@@ -71,16 +71,6 @@ impl ShardMap {
         }
     }
 
-    /// Records a loss of which an earlier release kept only the time, so that it is repaired. Returns whether there was one.
-    pub fn describe_earlier_loss(&mut self) -> bool {
-        let is_new = self.data_lost_ms.is_some() && self.losses.is_empty();
-        if is_new {
-            let at = Timestamp::from_ms(self.timeline());
-            self.record_loss(Vec::new(), at, at);
-        }
-        is_new
-    }
-
     /// Whether the cluster has yet to repair what spans shards.
     #[must_use]
     pub fn awaits_repair(&self) -> bool {

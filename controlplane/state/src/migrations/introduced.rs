@@ -104,6 +104,7 @@ impl Command {
             Self::SetBalancing { .. } | Self::PinLeaders { .. } => In(1),
             Self::SetControllers { .. } | Self::Drain { .. } | Self::ReplaceDisk { .. } => In(2),
             Self::SetMaintenance { .. } | Self::RecordBackup { .. } => In(3),
+            // Release 0.5.0 was the last to propose it.
             Self::AcceptDataLoss { .. } => In(4),
             Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. } if definition.is_compound() => {
                 In(14)

@@ -1,43 +1,25 @@
-//! The rules for indexes that depend on the cluster generation. A log may hold entries of any release that were never applied, and
-//! controllers of two releases must reach the same state, so the effect of a command in a past generation never changes.
+//! The rules for indexes in each generation.
 
-use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
+use super::{RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, Rules};
 use phoenixmldb_types::migrations::{FIRST_RECORDED_FORMAT, IndexFormat};
 use phoenixmldb_types::{DeclaredIndex, Feature, IndexChange, IndexDefinition, IndexType, MapContainer};
-
-/// The rules under which one command is applied.
-#[derive(Clone, Copy)]
-pub(crate) struct IndexRules {
-    generation: u32,
-    words_version: u32,
-}
 
 const fn is_text(definition: &IndexDefinition) -> bool {
     matches!(definition.value_type(), IndexType::Text { .. })
 }
 
-impl IndexRules {
-    pub(crate) const fn new(generation: u32) -> Self {
-        Self { generation, words_version: 0 }
-    }
-
-    pub(crate) fn of_change(generation: u32, change: &IndexChange) -> Self {
+impl Rules {
+    pub(crate) fn for_change(self, change: &IndexChange) -> Self {
         match *change {
             IndexChange::Create { words_version, .. } | IndexChange::Rebuild { words_version, .. } => {
-                Self { generation, words_version }
+                Self { words_version, ..self }
             }
             // Automatic indexes have always been extended.
             IndexChange::Observe { words_version, .. } => {
-                Self { generation: generation.max(FIRST_PUBLISHED_GENERATION), words_version }
+                Self { generation: self.generation.max(RELEASE_0_3), words_version }
             }
-            IndexChange::Drop { .. } | IndexChange::Cancel | IndexChange::Age | IndexChange::Advance(_) => {
-                Self::new(generation)
-            }
+            IndexChange::Drop { .. } | IndexChange::Cancel | IndexChange::Age | IndexChange::Advance(_) => self,
         }
-    }
-
-    const fn has(self, feature: Feature) -> bool {
-        self.generation >= feature.generation()
     }
 
     /// Whether automatic rebuilds are tracked as an operation, and a constraint outlasts a rebuild that fails.
@@ -52,7 +34,7 @@ impl IndexRules {
 
     /// Whether a rebuilt index keeps its place in the list.
     pub(crate) const fn keeps_order(self) -> bool {
-        self.has(Feature::ExhaustiveIndexes)
+        self.generation >= RELEASE_0_5
     }
 
     /// The format of the indexes that a container is created with.
@@ -61,9 +43,9 @@ impl IndexRules {
             return IndexFormat::recorded(self.generation);
         }
         IndexFormat {
-            is_extended: self.generation >= FIRST_PUBLISHED_GENERATION,
-            is_covering: self.has(Feature::CoveringIndexes),
-            is_exhaustive: self.has(Feature::ExhaustiveIndexes),
+            is_extended: self.generation >= RELEASE_0_3,
+            is_covering: self.generation >= RELEASE_0_4,
+            is_exhaustive: self.generation >= RELEASE_0_5,
             ..IndexFormat::default()
         }
     }
@@ -74,7 +56,7 @@ impl IndexRules {
         }
         IndexFormat {
             words_version: if is_text(definition) { self.words_version } else { 0 },
-            is_segmented: self.has(Feature::TextSegments) && definition.has_word_positions(),
+            is_segmented: self.generation >= RELEASE_0_4 && definition.has_word_positions(),
             ..self.first_format()
         }
     }
@@ -90,7 +72,7 @@ impl IndexRules {
 
     /// After a rebuild has removed some of the `complete` indexes, keeps those that earlier releases go on reading meanwhile.
     pub(crate) fn keep_replaced(self, container: &mut MapContainer, mut complete: Vec<DeclaredIndex>) {
-        if !self.has(Feature::CoveringIndexes) || self.generation >= FIRST_RECORDED_FORMAT {
+        if self.generation < RELEASE_0_4 || self.generation >= FIRST_RECORDED_FORMAT {
             return;
         }
         let stored = container.stored_indexes();
@@ -101,7 +83,7 @@ impl IndexRules {
                 let casts = !is_text(definition) && definition.value_type() != IndexType::String;
                 let lacks_unfit_values = casts && format.is_extended && !format.is_exhaustive;
                 !definition.is_of_metadata()
-                    && (!format.is_covering || self.has(Feature::ExhaustiveIndexes) && lacks_unfit_values)
+                    && (!format.is_covering || self.generation >= RELEASE_0_5 && lacks_unfit_values)
             };
             is_converted && stored.iter().all(|index| index.key != *key)
         });
@@ -119,5 +101,37 @@ pub(crate) fn release_replaced(container: &mut MapContainer) {
         // The shards remove the entries when they hear of the new version, for which they have nothing to build.
         changes.built += u64::from(!changes.is_building());
         changes.version += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::indexes::tests::{done, orders};
+
+    #[test]
+    fn earlier_generations_keep_an_index_until_its_successor_is_built() {
+        let keys = |indexes: Vec<DeclaredIndex>| Vec::from_iter(indexes.iter().map(|index| index.key));
+        let mut container = orders();
+        let old = container.complete_indexes();
+        assert!(done(&mut container, &IndexChange::Rebuild { name: None, words_version: 0, converts: None }));
+        Rules::from(RELEASE_0_4).keep_replaced(&mut container, old.clone());
+        release_replaced(&mut container);
+        let new = keys(container.all_indexes());
+        assert_eq!(
+            (container.complete_indexes(), keys(container.stored_indexes())),
+            (old.clone(), vec![new[0], old[0].key])
+        );
+
+        let mut dropped = container.clone();
+        assert!(done(&mut dropped, &IndexChange::Drop { name: "total".to_owned(), if_exists: false }));
+        release_replaced(&mut dropped);
+        assert!(dropped.stored_indexes().is_empty() && !dropped.index_changes.is_building());
+
+        let version = container.index_changes.version;
+        container.index_changes.built = version;
+        release_replaced(&mut container);
+        assert_eq!([container.complete_indexes(), container.stored_indexes()].map(keys), [new.clone(), new]);
+        assert!(container.index_changes.version > version && !container.index_changes.is_building());
     }
 }
