@@ -1,20 +1,18 @@
-//! The calls to the control leader for operators and for certificates.
+//! The calls to the control leader that convert their request or response. `service/handlers.rs` generates the others.
 
 use super::client::{ControlClient, Timeouts, ask};
 use crate::json;
 use bytes::Bytes;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{
-    BalanceView, ChangeSettingsRequest, ChangeSettingsResponse, ClusterSnapshot, FinalizeUpgradeResponse, LastBackup,
+    BalanceView, ChangeSettingsRequest, ChangeSettingsResponse, ClusterSnapshot, FinalizeUpgradeResponse,
     ListEventsResponse, MarkRestoreRequest, RebalanceRequest, SecurityView, SetSecurityLevelRequest, SplitShardRequest,
     SplitShardResponse, TransferLeadershipRequest,
 };
 use phoenixmldb_proto::internal::{
-    BalanceRequest, CertifyRequest, CertifyResponse, CertifyUserRequest, ChangeAccessRequest, ChangeAccessResponse,
-    ControlChangeSettingsRequest, ControlFinalizeUpgradeRequest, ControlMarkRestoreRequest,
-    ControlPostponeRebuildRequest, GetSnapshotRequest, InviteRequest, ReadEventsRequest, RecordBackupRequest,
-    RecordCheckRequest, RecordVerbRequest, RemoveRequest, RemoveResponse, ReplaceDiskRequest, ReplaceDiskResponse,
-    SecureRequest, SetMaintenanceRequest, ShardFinding, ShareAuthoritiesRequest, SplitRequest, TransferControlRequest,
+    BalanceRequest, CertifyRequest, CertifyResponse, ChangeAccessRequest, ChangeAccessResponse,
+    ControlChangeSettingsRequest, ControlFinalizeUpgradeRequest, ControlMarkRestoreRequest, GetSnapshotRequest,
+    ReadEventsRequest, SecureRequest, ShareAuthoritiesRequest, SplitRequest, TransferControlRequest,
     TransferControlResponse,
 };
 use phoenixmldb_state::AccessChange;
@@ -94,19 +92,6 @@ impl ControlClient {
         ask!(self, certify(CertifyRequest { node, raft_id: raft_id.0, key, names: names.to_vec() }))
     }
 
-    /// Gets a certificate for the key of a user.
-    #[boxed]
-    pub async fn certify_user(&self, user: &str, key: &[u8]) -> Result<String, PublicError> {
-        let key = Bytes::copy_from_slice(key);
-        Ok(ask!(self, certify_user(CertifyUserRequest { user: user.to_owned(), key }))?.certificate)
-    }
-
-    /// Makes a token with which a node of this name can join.
-    #[boxed]
-    pub async fn invite(&self, node: &str) -> Result<String, PublicError> {
-        Ok(ask!(self, invite(InviteRequest { node: node.to_owned() }))?.token)
-    }
-
     /// Gets the authorities for certificates from another controller.
     #[boxed]
     pub async fn share_authorities(&self) -> Result<Bytes, PublicError> {
@@ -143,18 +128,6 @@ impl ControlClient {
         decode("settings", ask!(self, change_settings(ControlChangeSettingsRequest { request }))?.settings)
     }
 
-    /// Records the results of comparing replicas.
-    #[boxed]
-    pub async fn record_check(&self, findings: &[ShardFinding]) -> Result<(), PublicError> {
-        ask!(self, record_check(RecordCheckRequest { findings: findings.to_vec() })).map(drop)
-    }
-
-    /// Begins or ends the maintenance of these nodes.
-    #[boxed]
-    pub async fn set_maintenance(&self, nodes: &[String], begins: bool) -> Result<(), PublicError> {
-        ask!(self, set_maintenance(SetMaintenanceRequest { nodes: nodes.to_vec(), begins })).map(drop)
-    }
-
     /// Marks the containers of a restore as unfinished, or removes the marks. `atomic` is the `restored_timestamp` of an
     /// atomic restore.
     #[boxed]
@@ -173,48 +146,11 @@ impl ControlClient {
         .map(drop)
     }
 
-    /// Records a backup of all containers.
-    #[boxed]
-    pub async fn record_backup(&self, LastBackup { at_ms, documents, bytes }: LastBackup) -> Result<(), PublicError> {
-        ask!(self, record_backup(RecordBackupRequest { at_ms, documents, bytes })).map(drop)
-    }
-
-    /// Records what an operator has asked for, and why it was refused if it was.
-    #[boxed]
-    pub async fn record_verb(
-        &self,
-        subject: &str,
-        verb: &str,
-        (who, verified): (&str, bool),
-        refusal: &str,
-    ) -> Result<(), PublicError> {
-        let [subject, verb, who, refusal] = [subject, verb, who, refusal].map(str::to_owned);
-        ask!(self, record_verb(RecordVerbRequest { subject, verb, who, refusal, verified })).map(drop)
-    }
-
     /// Changes who may do what. `by` is who asks for it.
     #[boxed]
     pub async fn change_access(&self, change: &AccessChange, by: &str) -> Result<ChangeAccessResponse, PublicError> {
         let change = json::encode("a change", change)?;
         ask!(self, change_access(ChangeAccessRequest { change, by: by.to_owned() }))
-    }
-
-    /// Begins to remove a node, or cancels that.
-    #[boxed]
-    pub async fn remove(&self, node: &str, cancel: bool) -> Result<RemoveResponse, PublicError> {
-        ask!(self, remove(RemoveRequest { node: node.to_owned(), cancel }))
-    }
-
-    /// Postpones the re-replication of a node's lost disk; 0 ends the postponement.
-    #[boxed]
-    pub async fn postpone_rebuild(&self, node: &str, postpone_ms: u64) -> Result<(), PublicError> {
-        ask!(self, postpone_rebuild(ControlPostponeRebuildRequest { node: node.to_owned(), postpone_ms })).map(drop)
-    }
-
-    /// Declares a node's disk lost, which frees its name for another disk.
-    #[boxed]
-    pub async fn replace_disk(&self, node: &str) -> Result<ReplaceDiskResponse, PublicError> {
-        ask!(self, replace_disk(ReplaceDiskRequest { node: node.to_owned() }))
     }
 
     #[boxed]

@@ -26,7 +26,7 @@ type AnyCall<'a> = dyn Fn(ControlServiceClient<PeerChannel>) -> BoxFuture<'a, Re
 
 /// How long a call may take between nodes that are close to each other.
 #[derive(Clone, Copy)]
-pub(super) struct Timeouts {
+pub(crate) struct Timeouts {
     /// Including the search for the leader.
     total: Duration,
     /// For the response of one controller.
@@ -34,7 +34,7 @@ pub(super) struct Timeouts {
 }
 
 impl Timeouts {
-    pub(super) const USUAL: Self = Self::within(Duration::from_millis(LEADER_SEARCH_MS));
+    pub(crate) const USUAL: Self = Self::within(Duration::from_millis(LEADER_SEARCH_MS));
     /// The leader waits until every node has the new map.
     pub(super) const PUBLICATION: Self =
         Self { total: Duration::from_millis(2 * LEADER_SEARCH_MS), attempt: Duration::from_millis(LEADER_SEARCH_MS) };
@@ -58,7 +58,7 @@ macro_rules! ask {
         $client.ask($timeouts, |mut stub| async move { stub.$rpc(request.clone()).await }).await
     }};
 }
-pub(super) use ask;
+pub(crate) use ask;
 
 #[must_use]
 pub fn unavailable(message: String) -> PublicError {
@@ -173,7 +173,7 @@ impl ControlClient {
 
     /// Finds and calls the leader. The call may be sent more than once, so it has to be
     /// idempotent. Gives up at once if no controller accepts connections and the outage has already outlasted a search.
-    pub(super) async fn ask<T, F, Fut>(&self, timeouts: Timeouts, call: F) -> Result<T, PublicError>
+    pub(crate) async fn ask<T, F, Fut>(&self, timeouts: Timeouts, call: F) -> Result<T, PublicError>
     where
         T: Send + 'static,
         F: Fn(ControlServiceClient<PeerChannel>) -> Fut + Sync,
@@ -238,7 +238,7 @@ impl ControlClient {
     }
 
     /// The id and the incarnation of the cluster.
-    pub(super) fn cluster(&self) -> (String, String) {
+    pub(crate) fn cluster(&self) -> (String, String) {
         (self.cluster_id.clone(), self.incarnation.clone())
     }
 

@@ -13,7 +13,7 @@
 //! | `raft_settings` | the Raft groups follow the cluster settings |
 
 mod admin_calls;
-mod client;
+pub(crate) mod client;
 mod hand_over;
 mod map_keeper;
 mod node_link;

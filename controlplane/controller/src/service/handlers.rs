@@ -1,4 +1,4 @@
-//! Turns the calls of `ControlService` into those of the controller.
+//! The table of the calls of `ControlService`: what the controller does for each, and how other nodes send the plain ones.
 
 use super::caller::{check_sender, invalid, proven};
 use super::identities::Identities;
@@ -8,37 +8,23 @@ use crate::controller::Controller;
 use crate::heartbeats::Heartbeat;
 use crate::json;
 use crate::limits::EVENTS_PAGE_MAX;
-use crate::link::{Link, OwnController};
+use crate::link::client::ask;
+use crate::link::{ControlClient, Link, OwnController};
 use crate::lost_groups::Acceptance;
 use bytes::Bytes;
 use futures::Stream;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::SplitShardRequest;
 use phoenixmldb_proto::admin::{ChangeSettingsRequest, ListEventsResponse, NodeLoad, RebalanceRequest, RefusedCall};
-use phoenixmldb_proto::internal::LinkFault;
 use phoenixmldb_proto::internal::control_service_server::{ControlService, ControlServiceServer};
 use phoenixmldb_proto::internal::{
-    AnnounceRequest, AnnounceResponse, BalanceRequest, BalanceResponse, CertifyRequest, CertifyResponse,
-    CertifyUserRequest, CertifyUserResponse, ChangeAccessRequest, ChangeAccessResponse, ControlAcceptDataLossRequest,
-    ControlAcceptDataLossResponse, ControlCallRequest, ControlCallResponse, ControlChangeSettingsRequest,
-    ControlChangeSettingsResponse, ControlMarkRestoreRequest, ControlMarkRestoreResponse,
-    ControlPostponeRebuildRequest, ControlPostponeRebuildResponse, GetSnapshotRequest, GetSnapshotResponse, Greeting,
-    HeartbeatRequest, HeartbeatResponse, InviteRequest, InviteResponse, ReadEventsRequest, ReadEventsResponse,
-    RecallRequest, RecallResponse, RecordBackupRequest, RecordBackupResponse, RecordCheckRequest, RecordCheckResponse,
-    RecordVerbRequest, RecordVerbResponse, RegisterRequest, RegisterResponse, RemoveRequest, RemoveResponse,
-    ReplaceDiskRequest, ReplaceDiskResponse, SecureRequest, SecureResponse, SetMaintenanceRequest,
-    SetMaintenanceResponse, ShardFinding, ShareAuthoritiesRequest, ShareAuthoritiesResponse, TransferControlRequest,
-    TransferControlResponse, WatchMapRequest, WatchMapResponse,
+    self, Greeting, HeartbeatRequest, HeartbeatResponse, LinkFault, RecallRequest, RecallResponse, RegisterRequest,
+    RegisterResponse, ShardFinding, SurveyRequest, SurveyResponse, WatchMapRequest, WatchMapResponse,
 };
-use phoenixmldb_proto::internal::{
-    ControlFinalizeUpgradeRequest, ControlFinalizeUpgradeResponse, ControlRecoverQuorumRequest,
-    ControlRecoverQuorumResponse, SurveyRequest, SurveyResponse,
-};
-use phoenixmldb_proto::internal::{SplitRequest, SplitResponse};
 use phoenixmldb_raft::peer_connection::Closing;
 use phoenixmldb_state::{Backup, ClusterState, Command, Finding};
 use phoenixmldb_types::trusted_hosts::TRUSTED_HOSTS_MAX;
-use phoenixmldb_types::{Code, Connection, Epoch, MapNode, NodeName, RaftId, SecurityLevel, ShardId};
+use phoenixmldb_types::{Code, Connection, Epoch, MapNode, NodeName, RaftId, SecurityLevel, ShardId, boxed};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -111,8 +97,212 @@ fn map_bytes(state: &ClusterState) -> Result<Bytes, Status> {
     Ok(json::encode("the cluster map", &map)?)
 }
 
-#[phoenixmldb_types::boxed]
-impl ControlService for ControlRpc {
+fn node_name(name: &str) -> Result<NodeName, Status> {
+    NodeName::parse(name).map_err(invalid)
+}
+
+fn node_names<T: FromIterator<NodeName>>(names: &[String]) -> Result<T, Status> {
+    names.iter().map(|name| node_name(name)).collect()
+}
+
+/// Implements the service from a table. The block of a row computes the response, once the call has proved to be for this
+/// cluster and the node to be a controller. A row that lists the fields of its request also gives [`ControlClient`] a method
+/// with those parameters. The calls after `@others` check differently, or stream, and are written out.
+macro_rules! control_calls {
+    (
+        |$rpc:ident, $controller:ident, $by:ident, $request:ident|
+        $($name:ident($Request:ident $({ $($field:ident: $type:ty),* })?) -> $Response:ident $body:block)*
+        @others $($others:tt)*
+    ) => {
+        #[boxed]
+        impl ControlService for ControlRpc {
+            $($others)*
+
+            $(async fn $name(&self, call: Request<internal::$Request>) -> Result<Response<internal::$Response>, Status> {
+                #[allow(unused_imports)] // most blocks name their response
+                use internal::$Response;
+                let ($rpc, (_, extensions, $request)) = (self, call.into_parts());
+                #[allow(unused_variables)] // few blocks ask who is calling
+                let $by = extensions.get::<Connection>();
+                let $controller = $rpc.controller(&$request.cluster_id, &$request.incarnation)?;
+                Ok(Response::new($body))
+            })*
+        }
+
+        impl ControlClient {
+            $($(#[boxed]
+            pub async fn $name(&self, $($field: $type),*) -> Result<internal::$Response, PublicError> {
+                use internal::$Request;
+                ask!(self, $name($Request { $($field: $field.into()),* }))
+            })?)*
+        }
+    };
+}
+
+control_calls! {
+    |rpc, controller, by, request|
+
+    call(ControlCallRequest) -> ControlCallResponse {
+        let response = controller.execute(serde_json::from_slice(&request.request).map_err(invalid)?).await?;
+        ControlCallResponse { response: json::encode("a response", &response)? }
+    }
+
+    get_snapshot(GetSnapshotRequest) -> GetSnapshotResponse {
+        rpc.check_joining(&controller, by, &request.joining_node).await?;
+        controller.shared_view(request.is_background).await?.response(request.known_shards_digest)
+    }
+
+    read_events(ReadEventsRequest) -> ReadEventsResponse {
+        controller.confirm_leader().await?;
+        let count = if request.limit == 0 { EVENTS_PAGE_MAX } else { (request.limit as usize).min(EVENTS_PAGE_MAX) };
+        let events = ListEventsResponse { events: events(&controller.state().borrow(), request.after_id, count) };
+        ReadEventsResponse { events: events.encode_to_vec().into() }
+    }
+
+    transfer_control(TransferControlRequest) -> TransferControlResponse {
+        let to = node_name(&request.to)?;
+        let shards = if request.all_shards || !request.shards.is_empty() {
+            let wanted: Vec<ShardId> = request.shards.into_iter().map(ShardId).collect();
+            controller.transfer_shards(&to, &wanted, request.pin_ms).await?
+        } else {
+            controller.transfer_control(&to).await?;
+            Vec::new()
+        };
+        TransferControlResponse { leader: to.to_string(), shards: shards.into_iter().map(|shard| shard.0).collect() }
+    }
+
+    announce(AnnounceRequest) -> AnnounceResponse {
+        let node = node_name(&request.node)?;
+        rpc.check_joining(&controller, by, node.as_str()).await?;
+        controller.propose(&Command::Announce { node, now_ms: controller.now_ms() }).await?;
+        AnnounceResponse {}
+    }
+
+    record_check(RecordCheckRequest { findings: &[ShardFinding] }) -> RecordCheckResponse {
+        let finding = |found: ShardFinding| Finding { shard: ShardId(found.shard), difference: found.difference };
+        controller.record_check(request.findings.into_iter().map(finding).collect()).await?;
+        RecordCheckResponse {}
+    }
+
+    remove(RemoveRequest { node: &str, cancel: bool }) -> RemoveResponse {
+        let node = node_name(&request.node)?;
+        if request.cancel {
+            controller.cancel_removal(node).await?;
+            RemoveResponse::default()
+        } else {
+            let (removed, copies_left) = controller.remove(node).await?;
+            RemoveResponse { removed, copies_left: u32::try_from(copies_left).unwrap_or(u32::MAX) }
+        }
+    }
+
+    set_maintenance(SetMaintenanceRequest { nodes: &[String], begins: bool }) -> SetMaintenanceResponse {
+        controller.set_maintenance(node_names(&request.nodes)?, request.begins).await?;
+        SetMaintenanceResponse {}
+    }
+
+    accept_data_loss(ControlAcceptDataLossRequest) -> ControlAcceptDataLossResponse {
+        let accepted = Acceptance {
+            shards: request.shards.into_iter().map(ShardId).collect(),
+            oracle: request.oracle,
+            removed: node_names(&request.removed_nodes)?,
+            rebuilt: node_names(&request.rebuilt_nodes)?,
+        };
+        ControlAcceptDataLossResponse { response: controller.accept_data_loss(&accepted).await?.encode_to_vec().into() }
+    }
+
+    recover_quorum(ControlRecoverQuorumRequest) -> ControlRecoverQuorumResponse {
+        let lost: Vec<NodeName> = node_names(&request.lost_nodes)?;
+        if lost.is_empty() {
+            return Err(invalid("lost_nodes: name every node that is permanently lost"));
+        }
+        let (own, _) = rpc.member()?;
+        let response = own.recover_quorum(&controller, &lost, request.accept_data_loss).await?;
+        ControlRecoverQuorumResponse { response: response.encode_to_vec().into() }
+    }
+
+    finalize_upgrade(ControlFinalizeUpgradeRequest) -> ControlFinalizeUpgradeResponse {
+        let finalized = controller.finalize_upgrade().await?;
+        let generation = controller.state().borrow().cluster_generation();
+        ControlFinalizeUpgradeResponse { finalized, generation }
+    }
+
+    mark_restore(ControlMarkRestoreRequest) -> ControlMarkRestoreResponse {
+        controller.propose(&mark_command(request, controller.now_ms())?).await?;
+        ControlMarkRestoreResponse {}
+    }
+
+    record_backup(RecordBackupRequest { at_ms: u64, documents: u64, bytes: u64 }) -> RecordBackupResponse {
+        let now_ms = controller.now_ms();
+        // `at_ms` is the time of the database, which may be ahead of the clocks that the backup's age is measured with.
+        let backup = Backup { at_ms: request.at_ms.min(now_ms), documents: request.documents, bytes: request.bytes };
+        controller.propose(&Command::RecordBackup { backup, now_ms }).await?;
+        RecordBackupResponse {}
+    }
+
+    record_verb(
+        RecordVerbRequest { subject: &str, verb: &str, who: &str, verified: bool, refusal: &str }
+    ) -> RecordVerbResponse {
+        controller.record_verb(&request).await?;
+        RecordVerbResponse {}
+    }
+
+    postpone_rebuild(ControlPostponeRebuildRequest { node: &str, postpone_ms: u64 }) -> ControlPostponeRebuildResponse {
+        controller.postpone_rebuild(node_name(&request.node)?, request.postpone_ms).await?;
+        ControlPostponeRebuildResponse {}
+    }
+
+    replace_disk(ReplaceDiskRequest { node: &str }) -> ReplaceDiskResponse {
+        let (former, copies) = controller.replace_disk(node_name(&request.node)?).await?;
+        ReplaceDiskResponse { former: former.to_string(), copies: u32::try_from(copies).unwrap_or(u32::MAX) }
+    }
+
+    change_settings(ControlChangeSettingsRequest) -> ControlChangeSettingsResponse {
+        let asked = ChangeSettingsRequest::decode(request.request).map_err(invalid)?;
+        ControlChangeSettingsResponse { settings: controller.change_settings(&asked).await?.encode_to_vec().into() }
+    }
+
+    change_access(ChangeAccessRequest) -> ChangeAccessResponse {
+        let change = serde_json::from_slice(&request.change).map_err(invalid)?;
+        let (map_version, missing) = controller.change_access(change, request.by).await?;
+        ChangeAccessResponse { map_version, missing_nodes: missing.iter().map(ToString::to_string).collect() }
+    }
+
+    split(SplitRequest) -> SplitResponse {
+        let asked = SplitShardRequest::decode(request.request).map_err(invalid)?;
+        SplitResponse { plan: controller.split_shard(&asked).await?.encode_to_vec().into() }
+    }
+
+    balance(BalanceRequest) -> BalanceResponse {
+        let asked = RebalanceRequest::decode(request.request).map_err(invalid)?;
+        BalanceResponse { balance: controller.rebalance(&asked).await?.encode_to_vec().into() }
+    }
+
+    certify(CertifyRequest) -> CertifyResponse {
+        let certificate = rpc.identities.authority()?.certify_member(&controller, by, &request).await?;
+        let authorities = controller.state().borrow().security.node_authorities.clone();
+        CertifyResponse { certificate, authorities }
+    }
+
+    certify_user(CertifyUserRequest { user: &str, key: Bytes }) -> CertifyUserResponse {
+        let certificate = rpc.identities.authority()?.sign_user(&controller, by, &request.user, &request.key)?;
+        CertifyUserResponse { certificate }
+    }
+
+    invite(InviteRequest { node: &str }) -> InviteResponse {
+        InviteResponse { token: rpc.identities.authority()?.invite_node(&controller, by, &request.node)? }
+    }
+
+    share_authorities(ShareAuthoritiesRequest) -> ShareAuthoritiesResponse {
+        ShareAuthoritiesResponse { authorities: rpc.identities.authority()?.share(&controller, by)?.into() }
+    }
+
+    secure(SecureRequest) -> SecureResponse {
+        let security = rpc.identities.authority()?.secure(&controller, &request).await?;
+        SecureResponse { security: security.encode_to_vec().into() }
+    }
+
+    @others
+
     type WatchMapStream = Pin<Box<dyn Stream<Item = Result<WatchMapResponse, Status>> + Send>>;
 
     async fn hello(&self, request: Request<Greeting>) -> Result<Response<Greeting>, Status> {
@@ -121,6 +311,17 @@ impl ControlService for ControlRpc {
 
     async fn recall(&self, request: Request<RecallRequest>) -> Result<Response<RecallResponse>, Status> {
         Ok(Response::new(self.identities.recall(request.into_inner())))
+    }
+
+    async fn survey(&self, request: Request<SurveyRequest>) -> Result<Response<SurveyResponse>, Status> {
+        // Silence would let an operator give up a disk that is about to return.
+        if let Some(raft_id) = self.identities.starting_disk().filter(|_| self.member.is_none()) {
+            return Ok(Response::new(SurveyResponse { raft_id, is_starting: true, ..SurveyResponse::default() }));
+        }
+        self.identities.check_cluster(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
+        let (own, link) = self.member()?;
+        let stored = link.map().borrow().clone();
+        Ok(Response::new(own.describe(stored.as_deref()).await?))
     }
 
     async fn register(&self, request: Request<RegisterRequest>) -> Result<Response<RegisterResponse>, Status> {
@@ -133,7 +334,7 @@ impl ControlService for ControlRpc {
             return Err(invalid("a registration must include the cluster incarnation"));
         }
         let node = request.node.unwrap_or_default();
-        let name = NodeName::parse(&node.name).map_err(invalid)?;
+        let name = node_name(&node.name)?;
         self.identities.check_registration(&controller, &node).await?;
         // Operators and the control leader decide who votes. Only a new node says what it wants.
         let known = controller.state().borrow().by_raft_id(RaftId(node.raft_id)).map(|known| known.controller);
@@ -197,290 +398,12 @@ impl ControlService for ControlRpc {
                 .map_err(invalid)?,
             ..Heartbeat::default()
         };
-        let node = NodeName::parse(&request.node).map_err(invalid)?;
+        let node = node_name(&request.node)?;
         let map_version = controller.heartbeat(node.clone(), RaftId(request.raft_id), heartbeat)?;
         let incoming_replicas = request.is_catching_up.then(|| controller.incoming_replicas(&node).unwrap_or_default());
         // The node has to know every replica that the answer takes for granted.
         let map_version = map_version.max(controller.state().borrow().version);
         Ok(Response::new(HeartbeatResponse { map_version, maintenance: controller.maintained(), incoming_replicas }))
-    }
-
-    async fn call(&self, request: Request<ControlCallRequest>) -> Result<Response<ControlCallResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let response = controller.execute(serde_json::from_slice(&request.request).map_err(invalid)?).await?;
-        Ok(Response::new(ControlCallResponse { response: json::encode("a response", &response)? }))
-    }
-
-    async fn get_snapshot(
-        &self,
-        request: Request<GetSnapshotRequest>,
-    ) -> Result<Response<GetSnapshotResponse>, Status> {
-        let (_, extensions, request) = request.into_parts();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        self.check_joining(&controller, extensions.get(), &request.joining_node).await?;
-        Ok(Response::new(controller.shared_view(request.is_background).await?.response(request.known_shards_digest)))
-    }
-
-    async fn read_events(&self, request: Request<ReadEventsRequest>) -> Result<Response<ReadEventsResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        controller.confirm_leader().await?;
-        let count = if request.limit == 0 { EVENTS_PAGE_MAX } else { (request.limit as usize).min(EVENTS_PAGE_MAX) };
-        let events = ListEventsResponse { events: events(&controller.state().borrow(), request.after_id, count) };
-        Ok(Response::new(ReadEventsResponse { events: events.encode_to_vec().into() }))
-    }
-
-    async fn transfer_control(
-        &self,
-        request: Request<TransferControlRequest>,
-    ) -> Result<Response<TransferControlResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let to = NodeName::parse(&request.to).map_err(invalid)?;
-        let shards = if request.all_shards || !request.shards.is_empty() {
-            let wanted: Vec<ShardId> = request.shards.into_iter().map(ShardId).collect();
-            controller.transfer_shards(&to, &wanted, request.pin_ms).await?
-        } else {
-            controller.transfer_control(&to).await?;
-            Vec::new()
-        };
-        let shards = shards.into_iter().map(|shard| shard.0).collect();
-        Ok(Response::new(TransferControlResponse { leader: to.to_string(), shards }))
-    }
-
-    async fn announce(&self, request: Request<AnnounceRequest>) -> Result<Response<AnnounceResponse>, Status> {
-        let (_, extensions, request) = request.into_parts();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let node = NodeName::parse(&request.node).map_err(invalid)?;
-        self.check_joining(&controller, extensions.get(), node.as_str()).await?;
-        controller.propose(&Command::Announce { node, now_ms: controller.now_ms() }).await?;
-        Ok(Response::new(AnnounceResponse {}))
-    }
-
-    async fn record_check(
-        &self,
-        request: Request<RecordCheckRequest>,
-    ) -> Result<Response<RecordCheckResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let finding = |found: ShardFinding| Finding { shard: ShardId(found.shard), difference: found.difference };
-        controller.record_check(request.findings.into_iter().map(finding).collect()).await?;
-        Ok(Response::new(RecordCheckResponse {}))
-    }
-
-    async fn remove(&self, request: Request<RemoveRequest>) -> Result<Response<RemoveResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let node = NodeName::parse(&request.node).map_err(invalid)?;
-        if request.cancel {
-            controller.cancel_removal(node).await?;
-            return Ok(Response::new(RemoveResponse::default()));
-        }
-        let (removed, copies_left) = controller.remove(node).await?;
-        let copies_left = u32::try_from(copies_left).unwrap_or(u32::MAX);
-        Ok(Response::new(RemoveResponse { removed, copies_left }))
-    }
-
-    async fn set_maintenance(
-        &self,
-        request: Request<SetMaintenanceRequest>,
-    ) -> Result<Response<SetMaintenanceResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let nodes = request.nodes.iter().map(|name| NodeName::parse(name)).collect::<Result<Vec<_>, _>>();
-        controller.set_maintenance(nodes.map_err(invalid)?, request.begins).await?;
-        Ok(Response::new(SetMaintenanceResponse {}))
-    }
-
-    async fn accept_data_loss(
-        &self,
-        request: Request<ControlAcceptDataLossRequest>,
-    ) -> Result<Response<ControlAcceptDataLossResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let parse = |names: &[String]| {
-            names.iter().map(|name| NodeName::parse(name)).collect::<Result<_, _>>().map_err(invalid)
-        };
-        let accepted = Acceptance {
-            shards: request.shards.into_iter().map(ShardId).collect(),
-            oracle: request.oracle,
-            removed: parse(&request.removed_nodes)?,
-            rebuilt: parse(&request.rebuilt_nodes)?,
-        };
-        let response = controller.accept_data_loss(&accepted).await?.encode_to_vec().into();
-        Ok(Response::new(ControlAcceptDataLossResponse { response }))
-    }
-
-    async fn survey(&self, request: Request<SurveyRequest>) -> Result<Response<SurveyResponse>, Status> {
-        // Silence would let an operator give up a disk that is about to return.
-        if let Some(raft_id) = self.identities.starting_disk().filter(|_| self.member.is_none()) {
-            return Ok(Response::new(SurveyResponse { raft_id, is_starting: true, ..SurveyResponse::default() }));
-        }
-        self.identities.check_cluster(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
-        let (own, link) = self.member()?;
-        let stored = link.map().borrow().clone();
-        Ok(Response::new(own.describe(stored.as_deref()).await?))
-    }
-
-    async fn recover_quorum(
-        &self,
-        request: Request<ControlRecoverQuorumRequest>,
-    ) -> Result<Response<ControlRecoverQuorumResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let lost: Result<Vec<NodeName>, _> = request.lost_nodes.iter().map(|name| NodeName::parse(name)).collect();
-        let lost = lost.map_err(invalid)?;
-        if lost.is_empty() {
-            return Err(invalid("lost_nodes: name every node that is permanently lost"));
-        }
-        let (own, _) = self.member()?;
-        let response = own.recover_quorum(&controller, &lost, request.accept_data_loss).await?;
-        Ok(Response::new(ControlRecoverQuorumResponse { response: response.encode_to_vec().into() }))
-    }
-
-    async fn finalize_upgrade(
-        &self,
-        request: Request<ControlFinalizeUpgradeRequest>,
-    ) -> Result<Response<ControlFinalizeUpgradeResponse>, Status> {
-        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
-        let finalized = controller.finalize_upgrade().await?;
-        let generation = controller.state().borrow().cluster_generation();
-        Ok(Response::new(ControlFinalizeUpgradeResponse { finalized, generation }))
-    }
-
-    async fn mark_restore(
-        &self,
-        request: Request<ControlMarkRestoreRequest>,
-    ) -> Result<Response<ControlMarkRestoreResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        controller.propose(&mark_command(request, controller.now_ms())?).await?;
-        Ok(Response::new(ControlMarkRestoreResponse {}))
-    }
-
-    async fn record_backup(
-        &self,
-        request: Request<RecordBackupRequest>,
-    ) -> Result<Response<RecordBackupResponse>, Status> {
-        let RecordBackupRequest { cluster_id, incarnation, at_ms, documents, bytes } = request.into_inner();
-        let controller = self.controller(&cluster_id, &incarnation)?;
-        let now_ms = controller.now_ms();
-        // `at_ms` is the time of the database, which may be ahead of the clocks that the backup's age is measured with.
-        let backup = Backup { at_ms: at_ms.min(now_ms), documents, bytes };
-        controller.propose(&Command::RecordBackup { backup, now_ms }).await?;
-        Ok(Response::new(RecordBackupResponse {}))
-    }
-
-    async fn record_verb(&self, request: Request<RecordVerbRequest>) -> Result<Response<RecordVerbResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        controller.record_verb(&request).await?;
-        Ok(Response::new(RecordVerbResponse {}))
-    }
-
-    async fn postpone_rebuild(
-        &self,
-        request: Request<ControlPostponeRebuildRequest>,
-    ) -> Result<Response<ControlPostponeRebuildResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        controller.postpone_rebuild(NodeName::parse(&request.node).map_err(invalid)?, request.postpone_ms).await?;
-        Ok(Response::new(ControlPostponeRebuildResponse {}))
-    }
-
-    async fn replace_disk(
-        &self,
-        request: Request<ReplaceDiskRequest>,
-    ) -> Result<Response<ReplaceDiskResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let (former, copies) = controller.replace_disk(NodeName::parse(&request.node).map_err(invalid)?).await?;
-        let copies = u32::try_from(copies).unwrap_or(u32::MAX);
-        Ok(Response::new(ReplaceDiskResponse { former: former.to_string(), copies }))
-    }
-
-    async fn change_settings(
-        &self,
-        request: Request<ControlChangeSettingsRequest>,
-    ) -> Result<Response<ControlChangeSettingsResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let asked = ChangeSettingsRequest::decode(request.request).map_err(invalid)?;
-        let settings = controller.change_settings(&asked).await?.encode_to_vec().into();
-        Ok(Response::new(ControlChangeSettingsResponse { settings }))
-    }
-
-    async fn change_access(
-        &self,
-        request: Request<ChangeAccessRequest>,
-    ) -> Result<Response<ChangeAccessResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let change = serde_json::from_slice(&request.change).map_err(invalid)?;
-        let (map_version, missing) = controller.change_access(change, request.by).await?;
-        let missing_nodes = missing.iter().map(ToString::to_string).collect();
-        Ok(Response::new(ChangeAccessResponse { map_version, missing_nodes }))
-    }
-
-    async fn split(&self, request: Request<SplitRequest>) -> Result<Response<SplitResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let asked = SplitShardRequest::decode(request.request).map_err(invalid)?;
-        let plan = controller.split_shard(&asked).await?;
-        Ok(Response::new(SplitResponse { plan: plan.encode_to_vec().into() }))
-    }
-
-    async fn balance(&self, request: Request<BalanceRequest>) -> Result<Response<BalanceResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let asked = RebalanceRequest::decode(request.request).map_err(invalid)?;
-        let balance = controller.rebalance(&asked).await?;
-        Ok(Response::new(BalanceResponse { balance: balance.encode_to_vec().into() }))
-    }
-
-    async fn certify(&self, request: Request<CertifyRequest>) -> Result<Response<CertifyResponse>, Status> {
-        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
-        let certificate = self
-            .identities
-            .authority()?
-            .certify_member(&controller, request.extensions().get(), request.get_ref())
-            .await?;
-        let authorities = controller.state().borrow().security.node_authorities.clone();
-        Ok(Response::new(CertifyResponse { certificate, authorities }))
-    }
-
-    async fn certify_user(
-        &self,
-        request: Request<CertifyUserRequest>,
-    ) -> Result<Response<CertifyUserResponse>, Status> {
-        let CertifyUserRequest { cluster_id, incarnation, user, key } = request.get_ref();
-        let controller = self.controller(cluster_id, incarnation)?;
-        let certificate = self.identities.authority()?.sign_user(&controller, request.extensions().get(), user, key)?;
-        Ok(Response::new(CertifyUserResponse { certificate }))
-    }
-
-    async fn invite(&self, request: Request<InviteRequest>) -> Result<Response<InviteResponse>, Status> {
-        let InviteRequest { cluster_id, incarnation, node } = request.get_ref();
-        let controller = self.controller(cluster_id, incarnation)?;
-        let token = self.identities.authority()?.invite_node(&controller, request.extensions().get(), node)?;
-        Ok(Response::new(InviteResponse { token }))
-    }
-
-    async fn share_authorities(
-        &self,
-        request: Request<ShareAuthoritiesRequest>,
-    ) -> Result<Response<ShareAuthoritiesResponse>, Status> {
-        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
-        let authorities = self.identities.authority()?.share(&controller, request.extensions().get())?.into();
-        Ok(Response::new(ShareAuthoritiesResponse { authorities }))
-    }
-
-    async fn secure(&self, request: Request<SecureRequest>) -> Result<Response<SecureResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let security = self.identities.authority()?.secure(&controller, &request).await?;
-        Ok(Response::new(SecureResponse { security: security.encode_to_vec().into() }))
     }
 
     async fn watch_map(&self, request: Request<WatchMapRequest>) -> Result<Response<Self::WatchMapStream>, Status> {

@@ -243,7 +243,7 @@ impl AccessService for AccessRpc {
         let user = name(user)?;
         let verb = Verb::new(&request, "access", format!("key certificate {user}"));
         let client = &self.view.client;
-        let certificate = verb.carry_out(client, client.certify_user(&user, key)).await?;
+        let certificate = verb.carry_out(client, client.certify_user(&user, key.clone())).await?.certificate;
         Ok(Response::new(CreateCertificateResponse { certificate }))
     }
 

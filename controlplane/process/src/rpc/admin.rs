@@ -334,7 +334,7 @@ impl ClusterService for AdminRpc {
         check_encrypted(&request)?;
         let (node, client) = (&request.get_ref().node, &self.view.client);
         let verb = Verb::new(&request, node, format!("token --for {node}"));
-        Ok(Response::new(CreateJoinTokenResponse { token: verb.carry_out(client, client.invite(node)).await? }))
+        Ok(Response::new(CreateJoinTokenResponse { token: verb.carry_out(client, client.invite(node)).await?.token }))
     }
 
     async fn rebalance(&self, request: Request<RebalanceRequest>) -> Result<Response<RebalanceResponse>, Status> {
@@ -396,7 +396,8 @@ impl ClusterService for AdminRpc {
         let map = self.view.known_map()?;
         let containers = map.containers.iter().map(|container| container.name.as_str());
         backups::check_may_record(&backups::admitted(&request)?.caller, containers)?;
-        self.view.client.record_backup(request.into_inner().backup.unwrap_or_default()).await?;
+        let backup = request.into_inner().backup.unwrap_or_default();
+        self.view.client.record_backup(backup.at_ms, backup.documents, backup.bytes).await?;
         Ok(Response::new(RecordBackupResponse {}))
     }
 

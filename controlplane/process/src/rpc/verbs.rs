@@ -44,7 +44,7 @@ impl Verb {
             Err(error) if matches!(error.code, Code::ControlUnavailable | Code::NotLeader) => return done,
             Err(error) => &error.message,
         };
-        if let Err(error) = client.record_verb(&self.subject, &self.text, (&self.who, self.verified), refusal).await {
+        if let Err(error) = client.record_verb(&self.subject, &self.text, &self.who, self.verified, refusal).await {
             tracing::warn!(%error, "cannot record {} as an event", self.text);
         }
         done
