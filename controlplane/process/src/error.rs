@@ -79,7 +79,7 @@ pub enum StartError {
     #[error("this node joined with --as-controller, but --roles omits the controller role")]
     NoController,
     /// A peer runs a release that this one cannot run beside.
-    #[error("{name} runs an earlier release, and rolling upgrades require a cluster that has reached 0.5.0")]
+    #[error("{name} runs an earlier release, and rolling upgrades require a cluster that has reached 0.6.0")]
     OutdatedPeer { name: String },
     /// The peers belong to another cluster, or to another incarnation of it.
     #[error("{0}")]
@@ -121,7 +121,7 @@ impl StartError {
             Self::ShardCount { origin, known, .. } => format!("remove the {origin}, or set it to {known}"),
             Self::OutdatedPeer { .. } => {
                 "stop all nodes and start them with this version; or, to avoid downtime, first \
-                 upgrade every node to 0.5.0, and run: phoenixmldb-cluster finalize"
+                 upgrade every node to 0.6.0, and run: phoenixmldb-cluster finalize"
                     .to_owned()
             }
             Self::NoController => "add controller to --roles, or omit --roles".to_owned(),

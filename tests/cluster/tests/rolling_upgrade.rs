@@ -1,4 +1,4 @@
-//! A cluster of an earlier release is upgraded node by node, or rolled back, and its clients notice nothing.
+//! A cluster of the previous release is upgraded node by node, or rolled back, and its clients notice nothing.
 
 use phoenixmldb_client::admin_v1::UpgradeView;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, IndexInfo};
@@ -11,6 +11,7 @@ use phoenixmldb_drills::load::{Load, Shape, lost};
 use phoenixmldb_local::{LocalCluster, LocalNode, sibling};
 use phoenixmldb_types::generation::BASELINE_GENERATION;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -74,14 +75,14 @@ fn check_container_changes(endpoints: &[String]) {
     }
 }
 
-/// The server of an earlier release, which `tests/cluster/released-servers` builds. `None`: the test is skipped.
-fn released_server(version: &str) -> Option<PathBuf> {
+/// The server of the previous release, which `tests/cluster/released-servers` builds. `None`: the test is skipped.
+fn released_server() -> Option<PathBuf> {
     if left_to_long("upgrades") {
         return None;
     }
     let directory = std::env::var_os("PHOENIXMLDB_RELEASED_SERVERS")
-        .expect("./check --long upgrades provides the earlier releases");
-    Some(PathBuf::from(directory).join(version).join("phoenixmldb-server"))
+        .expect("./check --long upgrades provides the previous release");
+    Some(PathBuf::from(directory).join("0.6.0").join("phoenixmldb-server"))
 }
 
 fn restart(node: &mut LocalNode, program: &Path) {
@@ -93,84 +94,48 @@ fn restart(node: &mut LocalNode, program: &Path) {
 async fn until_refused(node: &mut LocalNode, folder: &Path) {
     until("the node has exited", || std::future::ready(node.ended().is_some())).await;
     let log = std::fs::read_to_string(folder.join(format!("{}.log", node.name))).unwrap();
-    assert!(log.contains("rolling upgrades require a cluster that has reached 0.5.0"), "{log}");
+    assert!(log.contains("rolling upgrades require a cluster that has reached 0.6.0"), "{log}");
     assert!(log.contains("stop all nodes and start them with this version"), "{log}");
-    assert!(log.contains("upgrade every node to 0.5.0, and run: phoenixmldb-cluster finalize"), "{log}");
+    assert!(log.contains("upgrade every node to 0.6.0, and run: phoenixmldb-cluster finalize"), "{log}");
 }
 
+/// The previous release stays below the baseline on the data of its own predecessor, as long as that upgrade is held.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_held_upgrade_from_0_6_is_rolled_back_and_finalized_unnoticed() {
-    upgrade_under_load("0.6.0", Some(14)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rolling_upgrade_from_0_5_fails_no_call() {
-    upgrade_under_load("0.5.0", None).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_held_upgrade_from_0_5_is_rolled_back_and_finalized_unnoticed() {
-    upgrade_under_load("0.5.0", Some(13)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rolling_upgrade_from_0_4_is_refused_with_steps_that_work() {
-    let Some(previous) = released_server("0.4.0") else { return };
+async fn a_rolling_upgrade_below_the_baseline_is_refused_with_steps_that_work() {
+    let Some(previous) = released_server() else { return };
     let current = sibling("phoenixmldb-server").unwrap();
     let _turn = alone().await;
     let folder = tempfile::tempdir().unwrap();
+    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/released/8a11daa7/data.tar.gz");
+    drop(ok(&Command::new("tar").args(["-xzf", archive, "-C"]).arg(folder.path()).output().unwrap()));
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    cluster.nodes.iter_mut().for_each(|node| node.set_program(previous.clone()));
+    for node in &mut cluster.nodes {
+        node.set_program(previous.clone());
+        node.set_arg("--cluster-id", "compat");
+        node.set_variable("PHOENIXMLDB_HOLD_GENERATION", "true");
+    }
     let client = formed(&mut cluster).await;
-    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     client.put_document("orders", "old.xml", "<old/>").await.unwrap();
+    let is_marked = |node: &str| {
+        let identity = std::fs::read_to_string(folder.path().join(node).join("node.json")).unwrap();
+        identity.contains(&format!(r#""generation": {BASELINE_GENERATION}"#))
+    };
     restart(&mut cluster.nodes[0], &current);
     until_refused(&mut cluster.nodes[0], folder.path()).await;
-    // The refusal has left the data directory as it was.
+    assert!(!is_marked("node1"), "the node can still be rolled back");
     restart(&mut cluster.nodes[0], &previous);
     healthy(&client).await;
 
     // The order in which the releases start does not matter.
     cluster.stop().unwrap();
     restart(&mut cluster.nodes[1], &current);
-    let identity = folder.path().join("node2/node.json");
-    until("the node has passed its check", || async {
-        std::fs::read_to_string(&identity).unwrap().contains(&format!(r#""generation": {BASELINE_GENERATION}"#))
-    })
-    .await;
+    until("the node has passed its check", || std::future::ready(is_marked("node2"))).await;
     restart(&mut cluster.nodes[2], &previous);
     until_refused(&mut cluster.nodes[1], folder.path()).await;
 
     cluster.stop().unwrap();
-    cluster.nodes.iter_mut().for_each(|node| node.set_program(current.clone()));
+    cluster.nodes[1].set_program(previous);
     let client = formed(&mut cluster).await;
-    assert_eq!(stored(&client, "orders", "old.xml").await.as_deref(), Some("<old/>"));
-    client.put_document("orders", "new.xml", "<new/>").await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_upgrade_from_0_4_goes_on_from_0_5_only_after_it_is_finalized() {
-    let Some((oldest, previous)) = released_server("0.4.0").zip(released_server("0.5.0")) else { return };
-    let current = sibling("phoenixmldb-server").unwrap();
-    let _turn = alone().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    for node in &mut cluster.nodes {
-        node.set_program(oldest.clone());
-        node.set_variable("PHOENIXMLDB_HOLD_GENERATION", "true");
-    }
-    let client = formed(&mut cluster).await;
-    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
-    client.put_document("orders", "old.xml", "<old/>").await.unwrap();
-    for node in &mut cluster.nodes {
-        restart(node, &previous);
-        healthy(&client).await;
-    }
-    restart(&mut cluster.nodes[0], &current);
-    until_refused(&mut cluster.nodes[0], folder.path()).await;
-
-    restart(&mut cluster.nodes[0], &previous);
-    healthy(&client).await;
     drop(ok(&cli(&cluster.endpoints(), &["finalize", "--yes"])));
     for node in &mut cluster.nodes {
         restart(node, &current);
@@ -179,18 +144,18 @@ async fn an_upgrade_from_0_4_goes_on_from_0_5_only_after_it_is_finalized() {
     assert_eq!(stored(&client, "orders", "old.xml").await.as_deref(), Some("<old/>"));
 }
 
-/// `held_at` is the generation of the earlier release, if the upgrade is to be held and rolled back first.
-async fn upgrade_under_load(version: &str, held_at: Option<u32>) {
-    let Some(previous) = released_server(version) else { return };
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_held_upgrade_is_rolled_back_and_finalized_unnoticed() {
+    let Some(previous) = released_server() else { return };
     let _turn = alone().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    cluster.nodes.iter_mut().for_each(|node| node.set_program(previous.clone()));
-    if held_at.is_some() {
-        // The variable does not affect the previous release, so it stays set throughout.
-        cluster.nodes.iter_mut().for_each(|node| node.set_variable("PHOENIXMLDB_HOLD_GENERATION", "true"));
+    for node in &mut cluster.nodes {
+        node.set_program(previous.clone());
+        // A new cluster ignores the hold, so it stays set throughout.
+        node.set_variable("PHOENIXMLDB_HOLD_GENERATION", "true");
+        node.set_variable("PHOENIXMLDB_TRUSTED_PROXIES", "127.0.0.1");
     }
-    cluster.nodes.iter_mut().for_each(|node| node.set_variable("PHOENIXMLDB_TRUSTED_PROXIES", "127.0.0.1"));
     let client = formed(&mut cluster).await;
     for container in ["drill", "pairs", "archive"] {
         client.create_container(container, ContainerOptions::default(), false).await.unwrap();
@@ -204,8 +169,7 @@ async fn upgrade_under_load(version: &str, held_at: Option<u32>) {
     let names = on_two_shards(&client, "pairs").await;
 
     // A held upgrade restarts nodes nine times, and each step is slow on a saturated machine.
-    let shape = if held_at.is_some() { Shape::gentle(16) } else { Shape::full(16, 0) };
-    let load = Load::start(&client, "drill", shape);
+    let load = Load::start(&client, "drill", Shape::gentle(16));
     let rounds = Arc::new(AtomicU64::new(0));
     let is_done = Arc::new(AtomicBool::new(false));
     let application = tokio::spawn({
@@ -249,24 +213,23 @@ async fn upgrade_under_load(version: &str, held_at: Option<u32>) {
     };
     let current = sibling("phoenixmldb-server").unwrap();
     roll_out(current.clone()).await;
-    if let Some(generation) = held_at {
-        until_upgrade_is("held").await;
-        assert_eq!([status_for("10.0.0.7").await, status_for("203.0.113.7").await], [200, 403]);
-        until("the host is listed", || async { ok(&run(&["allow"])) == "10.0.0.7\n" }).await;
-        assert!(
-            ok(&run(&["status"])).contains(&format!("Upgrade: held at generation {generation}; roll back, or run:"))
-        );
-        // The previous release has to read what this one writes to the control log and to the indexes.
-        drop(ok(&run(&["index", "create", "archive", "a"])));
-        serve_rounds().await;
+    until_upgrade_is("held").await;
+    assert_eq!([status_for("10.0.0.7").await, status_for("203.0.113.7").await], [200, 403]);
+    until("the host is listed", || async { ok(&run(&["allow"])) == "10.0.0.7\n" }).await;
+    assert!(
+        ok(&run(&["status"]))
+            .contains(&format!("Upgrade: held at generation {BASELINE_GENERATION}; roll back, or run:"))
+    );
+    // The previous release has to read what this one writes to the control log and to the indexes.
+    drop(ok(&run(&["index", "create", "archive", "a"])));
+    serve_rounds().await;
 
-        roll_out(previous).await;
-        assert!(ok(&run(&["finalize", "--yes"])).starts_with("nothing to finalize"));
-        roll_out(current).await;
-        until_upgrade_is("held").await;
-        assert_eq!(index().await, IndexInfo { outdated: true, ..released.clone() });
-        assert!(ok(&run(&["finalize", "--yes"])).starts_with("the upgrade is finalized"));
-    }
+    roll_out(previous).await;
+    assert!(ok(&run(&["finalize", "--yes"])).starts_with("nothing to finalize"));
+    roll_out(current).await;
+    until_upgrade_is("held").await;
+    assert_eq!(index().await, IndexInfo { outdated: true, ..released.clone() });
+    assert!(ok(&run(&["finalize", "--yes"])).starts_with("the upgrade is finalized"));
     until_upgrade_is("finalized").await;
     until("the index has been rebuilt", || async {
         let current = index().await;
@@ -275,7 +238,7 @@ async fn upgrade_under_load(version: &str, held_at: Option<u32>) {
     .await;
     until("the nodes require mutual TLS", || async { client.get_security().await.unwrap().level == "peers" }).await;
     assert_eq!(status_for("10.0.0.8").await, 403);
-    assert_eq!(status_for("10.0.0.7").await, if held_at.is_some() { 200 } else { 403 });
+    assert_eq!(status_for("10.0.0.7").await, 200);
     // Features behind the generation gate become available during these rounds.
     serve_rounds().await;
 
