@@ -31,11 +31,7 @@ impl ShardMap {
     /// Whether all commits since `since` still exist, and none before it was lost afterwards.
     #[must_use]
     pub fn is_continuous_since(&self, since: Timestamp) -> bool {
-        match self.losses.last().filter(|last| last.accepted_ms == self.timeline()) {
-            Some(last) => since >= last.resumed_at,
-            // Releases before 0.5.0 recorded only the time of day.
-            None => since.ms() >= self.timeline(),
-        }
+        self.losses.last().is_none_or(|last| since >= last.resumed_at)
     }
 
     /// The loss because of which the snapshot at `at` may lack commits that it once had. `hash` restricts the question to one

@@ -43,6 +43,7 @@ mod stalls;
 mod timeouts;
 mod transactions;
 mod unique_indexes;
+mod upgrades;
 mod voters;
 
 use phoenixmldb_sim::history::History;
