@@ -45,54 +45,10 @@ macro_rules! features {
 }
 
 features! {
-    /// Indexes with marks, and index builds that rewrite no block.
-    CoveringIndexes: 12, "a covering index";
-    /// Text indexes that are kept in segments.
-    TextSegments: 12, "a text index with word positions";
-    /// Requests for the versions of a container in commit order, for its digest, and for the versions of one document.
-    Changes: 12, "listing changes or versions";
-    /// Registrations that leave the vote of a member unchanged.
-    KeptVotes: 12, "keeping a vote across a restart";
-    /// Indexes that omit no entries, and index builds with the fourth tokenizer.
-    ExhaustiveIndexes: 13, "repairing the indexes of an earlier release";
-    /// Losses of data that are recorded with their timestamps, and repaired afterwards.
-    Timelines: 13, "recording a loss of data";
-    /// Deleted containers that are retained, and histories that are erased on request.
-    Undeletion: 13, "undeleting or purging";
-    /// The commands that follow a purge, and stored results that name their containers.
-    Erasure: 14, "erasing purged data from the files";
-    /// Fragments that leave out the documents which their transaction has changed.
-    HiddenDocuments: 14, "running queries on the shards after a write";
-    /// Sessions of visitors that are stored encrypted.
-    SealedSessions: 14, "encrypting sessions";
-    /// DTDs, ignored checks, large code lists, and relative names that a catalog maps.
-    PublishingSchemas: 14, "a schema with a DTD, ignored checks, large code lists or a mapped relative name";
-    /// Indexes with [leading paths](crate::IndexDefinition::leading).
-    CompoundIndexes: 14, "a compound index";
-    /// Write ids that are stored on the shard of a request's only document, with no record on their home shard.
-    ImplicitDelegations: 14, "storing a write id with its document";
-    /// The calls `Call` and `Multiplex` between data nodes.
-    PeerStreams: 14, "a lasting stream between nodes";
-    /// Forwarded calls of a transaction that have the rights and the code of an endpoint.
-    ForwardedEndpoints: 14, "running an endpoint on another node";
-    /// Containers with a [placement](crate::ContainerPlacement), splits by data, and joins within the shards of co-located containers.
-    Placement: 14, "a compact or co-located container";
-    /// Indexes with a [value directory](crate::value_directory).
-    ValueDirectories: 14, "a global or unique index";
-    /// Rebalancing whose concurrency is limited for each node instead of for the cluster.
-    MovesByNode: 14, "limiting replica moves for each node";
-    /// The call `PinSnapshot` between data nodes.
-    SnapshotPins: 14, "pinning a snapshot";
-    /// Several [splits](crate::ShardMap::splits) at a time.
-    ParallelSplits: 14, "splitting several shards at a time";
-    /// Fragments that summarize the paths of their documents.
-    Structures: 14, "describing a container";
     /// Commits that a leader holds in memory while their reads are validated.
     HeldCommits: 15, "holding a commit during its validation";
     /// Forwarded queries of a transaction that must not update.
     ReadOnlyStatements: 15, "forwarding a read-only statement";
-    /// Removals and lost disks that the control state records, so that they outlast their events.
-    RecordedRemovals: 14, "recording a removal";
     /// Indexes, value directories and columns that have the items of JSON arrays, and record their [format](crate::migrations).
     TypedJson: 15, "storing the types of JSON values in indexes and columns";
     /// Trusted hosts, and mutual TLS that the nodes set up without an operator.
