@@ -48,6 +48,7 @@ pub mod fingerprint;
 mod generation;
 pub mod limits;
 mod local_reads;
+mod migrations;
 pub mod restores;
 mod rules;
 pub mod shards;

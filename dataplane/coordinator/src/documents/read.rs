@@ -65,7 +65,7 @@ impl Coordinator {
         let GetRequest { consistency, at, .. } = request;
         let this = &self.clone().with_given_timestamp(at);
         let (container, name) = (&ContainerName::parse(request.container)?, &DocumentName::parse(request.name)?);
-        // The first releases stored some names as they were typed, later ones compose the letters.
+        // A document may be stored under the name as it was typed; see `migrations.rs`.
         let composed = &name.in_normal_form();
         if let Some(at) = at {
             this.check_given_timestamp(at, consistency, limit).await?;

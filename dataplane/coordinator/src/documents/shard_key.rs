@@ -18,7 +18,7 @@ use phoenixmldb_xdm::{EventSink, QName, SinkError};
 ///
 /// Errors: [`CoordinatorError::ShardKeyMissing`], [`CoordinatorError::ShardKeyNamespace`],
 /// [`CoordinatorError::ShardKeyAmbiguous`], and unless the document is restored
-/// into a container that a backup or an earlier release has made, [`CoordinatorError::ShardKeyComposite`].
+/// into a container that a backup or the previous release has made, [`CoordinatorError::ShardKeyComposite`].
 pub fn with_placement(
     document: DocumentRef<'_>,
     encoded: EncodedDocument,

@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Whether a node of an earlier release, a restore or a refill can still store such a key. No search would then remain valid.
+/// Whether a node of the previous release, a restore or a refill can still store such a key. No search would then remain valid.
 fn may_gain_composite_keys(map: &ClusterMap, container: &MapContainer) -> bool {
     // A refill can follow a loss at any time, and leaves no trace in the map.
     let may_be_refilled = map.shards.data_lost_ms.is_some_and(|lost_ms| lost_ms >= container.created_ms);

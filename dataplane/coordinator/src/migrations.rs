@@ -1,4 +1,4 @@
-//! Which document a client means by a name.
+//! Finds the documents that the first releases stored under a name that is not in Unicode normal form C.
 
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
