@@ -1,16 +1,5 @@
 //! Draws the model. This file draws what all screens have: the header, the line of keys, the help, and a notice on
 //! small terminals.
-//!
-//! | file | what |
-//! |---|---|
-//! | [`overview`] | problems, load, control plane, nodes, events |
-//! | [`round_trips`] | the round-trip times between nodes, on the overview |
-//! | [`shards`] | the shard map, balance, moves, the shard under the cursor |
-//! | [`security`] | certificates, callers without encryption or login, refusals |
-//! | [`queries`] | each node's queue and memory, the most expensive query shapes, contended documents |
-//! | [`panel`], [`layout`] | a box with a title; classes of width |
-//! | [`plain`] | a drawn frame as text, and in ASCII |
-//! | [`svg`] | a drawn frame as a picture |
 
 pub mod layout;
 pub mod overview;

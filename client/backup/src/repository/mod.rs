@@ -8,12 +8,6 @@
 //! ```
 //!
 //! The names say which backup needs which, so one listing is the whole catalog, and no index can go out of date.
-//!
-//! | file | what |
-//! |---|---|
-//! | `name` | the name of an archive |
-//! | `record` | what can be known of an archive without its key |
-//! | `catalog` | chains, the next backup, and retention |
 
 mod catalog;
 mod name;

@@ -3,18 +3,6 @@
 //! The caller runs the steps, because an interruption means something different in each. Their types enforce the order:
 //! [`Selection`], [`Restore`], [`Checked`], [`Started`].
 //!
-//! | file | what |
-//! |---|---|
-//! | `targets` | which container becomes which, and whether the cluster can take them |
-//! | `check` | reads the whole backup, and compares what is in the cluster already |
-//! | `marks` | marks the containers until the restore has finished |
-//! | `protection` | decides which users and which protection the cluster gets |
-//! | `configuration` | applies those, and the settings |
-//! | `versions`, `dates` | store histories and documents with their dates |
-//! | `store` | stores documents with new dates |
-//! | `indexes` | builds global and unique indexes after the documents |
-//! | `volume` | checks and stores a backup that has volumes |
-//!
 //! Nothing in the cluster is ever replaced or deleted. So an interrupted restore is run again: what it has stored is
 //! equal to the backup, and is left as it is. Only containers that carry the mark of this backup are resumed. The
 //! marks hide the documents, so all containers appear at once when the marks are removed, which is after the import of the users.

@@ -1,21 +1,4 @@
 //! Takes backups: writes the documents of a cluster to an archive, as they are at one moment.
-//!
-//! | file | what |
-//! |---|---|
-//! | `single` | one archive |
-//! | `schedule` | the backup that is due in a repository, and retention |
-//! | `passes` | chooses the moment, and writes the archive |
-//! | `containers` | which containers the manifest lists, and their settings |
-//! | `pass` | adds to an archive what it lacks of each container |
-//! | `history` | adds the earlier versions of a container |
-//! | `configuration` | users, protection and settings |
-//! | `volumes`, `volume` | has the nodes write the documents; the task of one node |
-//! | `unfinished` | the plans of backups that the nodes have not finished |
-//! | `pin` | keeps the versions of that moment |
-//! | `report` | lists the backup among the operations of the cluster |
-//! | `changes` | what has changed since the base, from the change feed |
-//! | `overwrite` | whether an existing backup may be replaced |
-//! | `earlier_time` | the names and settings that containers had at an earlier time |
 
 mod changes;
 mod configuration;

@@ -1,12 +1,4 @@
 //! Runs one task for each volume of a backup: on the nodes in parallel, or in this process.
-//!
-//! | file | what |
-//! |---|---|
-//! | `assignments` | decides which node gets which volume, and when one is given up; pure |
-//! | `nodes` | sends the tasks to the nodes, and follows them |
-//! | `outcome` | how a task has ended, on its way from a node |
-//! | `tallies` | adds up the progress of the tasks |
-//! | `task` | what a task is, and what it works with |
 
 mod assignments;
 mod nodes;

@@ -8,19 +8,6 @@
 //!
 //! What a call needs on a container is checked where the container is looked up, because its name may be computed by a
 //! query: the [`Call`] goes along with the request.
-//!
-//! | file | what |
-//! |---|---|
-//! | `passage` | admits a call, and audits it when it ends |
-//! | `rules` | what this node asks of connections, and which calls its audit log has |
-//! | `hosts`, `standing` | which hosts are served without credentials |
-//! | `sign_in` | who a login belongs to |
-//! | `passwords` | hashes of passwords, and how many are computed at a time |
-//! | `keys` | keys for programs |
-//! | `remembered` | logins that were found right a moment ago |
-//! | `delays` | waits after wrong passwords |
-//! | `admitted` | whether a call may continue after users, roles or keys have changed |
-//! | `streams` | ends the watches and transfers of callers who have lost a right; tells how the result of a query has ended |
 
 mod admitted;
 mod delays;

@@ -1,13 +1,4 @@
 //! Runs a [`ColumnPlan`] over the documents of a segment, in batches of bounded time and memory.
-//!
-//! | file | what |
-//! |---|---|
-//! | `cells` | items, and calls of the engine |
-//! | `steps` | from the rows of one path to those of others |
-//! | `specialize` | drops the steps whose result the segment determines |
-//! | `searches` | the rows that match a full-text search |
-//! | `machine` | expressions |
-//! | `batch`, `groups`, `ranking` | what becomes of the items |
 
 mod batch;
 mod cells;

@@ -1,34 +1,4 @@
 //! Documents and containers without a transaction. This file puts and deletes documents.
-//!
-//! | file | what |
-//! |---|---|
-//! | `containers` | creates, deletes and describes containers |
-//! | `deletions` | undeletes containers, and purges containers and histories |
-//! | `retention` | changes their history and expiry, and deletes expired documents |
-//! | `retention_losses` | finds out what a new history or expiry would delete |
-//! | `versions` | the history of a document |
-//! | `list` | pages of documents in name order |
-//! | `shard_pages` | what each shard contributes to such a page |
-//! | `batch` | puts many documents in one call |
-//! | `restore` | stores the versions of a backup with their original timestamps |
-//! | `upload` | puts a document that comes as a stream |
-//! | `put` | stores a document that has been encoded |
-//! | `keyed` | writes of documents that a shard key places |
-//! | `write` | writes of one document on one shard, with pauses after conflicts |
-//! | `idempotency_keys` | detects reused keys, and retries a key after a conflict |
-//! | `read` | reads one document |
-//! | `read_batch` | reads many documents in one call |
-//! | `prefetch`, `prefetcher` | read documents before they are needed |
-//! | `blocks` | fetches the blocks that a document only refers to |
-//! | `read_point` | the timestamp at which all shards of one request are read |
-//! | `encode` | from a document's text to what shards store |
-//! | `validation` | checks every new content against the schemas of its container |
-//! | `bounded_validator` | runs them within the limits of a request |
-//! | `bundles` | stores and loads those schemas |
-//! | `shard_key` | the value in a document that decides its shard |
-//! | `directory_repair` | repairs the name directory after shards have restarted empty |
-//! | `names` | which document a client means, and whether all nodes can store its name |
-//! | `request` | what clients ask of documents, and what they get |
 
 pub(crate) mod batch;
 pub mod blocks;

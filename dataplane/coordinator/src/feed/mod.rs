@@ -1,10 +1,4 @@
 //! The change feed: a stale read of the versions after a cursor. It stores nothing, and holds nothing between two pages.
-//!
-//! | file | what |
-//! |---|---|
-//! | `cursor` | the text with which a consumer resumes |
-//! | `gather` | merges the versions of all shards in commit order |
-//! | `content` | reads their documents, and filters them |
 
 mod content;
 mod cursor;

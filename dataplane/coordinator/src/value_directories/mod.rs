@@ -3,15 +3,6 @@
 //! Invariant at every timestamp since a directory is complete: each value of each document has an entry with that document's
 //! hash. The reverse is not required. A deletion by a node that has not heard of the index leaves its entries behind, and so does a
 //! loss of data. Such an entry costs a lookup one more shard, and yields to the next document that claims its value.
-//!
-//! | file | what |
-//! |---|---|
-//! | `entry` | the name and the content of an entry |
-//! | `claims` | the entries that a commit has to change, and the writes that violate an index |
-//! | `budget` | how many entries a write or a page may change |
-//! | `survey` | compares stored documents with their entries |
-//! | `build`, `page` | the steps of a directory; enters existing documents |
-//! | `lookup` | the shards of the documents that have some values |
 
 pub(crate) mod budget;
 mod build;

@@ -1,14 +1,4 @@
 //! A replica as queries read it.
-//!
-//! | file | what |
-//! |---|---|
-//! | `reader` | reads the documents of a container at a timestamp, through the caches |
-//! | `shared_snapshot` | one snapshot of the database for all shards of a request |
-//! | `state` | detects that a snapshot has replaced the replica's state, or that versions have been removed |
-//! | `recent_commits` | which documents have changed since a timestamp |
-//! | `dead_keys` | shares the ranges of dead keys between readers |
-//! | `feed` | the versions of a container in commit order |
-//! | `repair` | replaces a damaged block with that of another replica |
 
 pub(crate) mod dead_keys;
 pub(crate) mod erasures;

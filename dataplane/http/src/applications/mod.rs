@@ -1,15 +1,4 @@
 //! Changes to the stored code, for the HTTP API and for `ApplicationService`.
-//!
-//! | file | what |
-//! |---|---|
-//! | `change` | compiles a change against the stored code, and decides whether it may be made |
-//! | `approver` | approves the stylesheets and modules that endpoints load while they run |
-//! | `single` | stores or deletes one module or endpoint |
-//! | `folder` | reads the files of an application |
-//! | `obstacles` | lists what has to change in those files |
-//! | `containers`, `schemas` | the containers, indexes, schemas and initial documents of an application |
-//! | `deploy` | makes the cluster match a folder |
-//! | `service` | the gRPC service |
 
 mod approver;
 mod change;

@@ -1,15 +1,5 @@
 //! The code that is served under `/app`. It is stored as documents, so it is replicated and backed up like other data,
 //! and the routes follow from those documents alone.
-//!
-//! | file | what |
-//! |---|---|
-//! | `source`, `application` | the documents: modules, endpoints and the records of applications |
-//! | `definition`, `annotations`, `basex`, `template` | the interface of an endpoint, from a main module or a RESTXQ function |
-//! | `unit`, `table`, `approval` | all endpoints of one snapshot, compiled; which of them may use their role |
-//! | `routing` | which endpoint answers a request |
-//! | `catalog` | keeps the table of this node current |
-//! | `input`, `disposition`, `arguments` | what a request carries, and its binding to parameters |
-//! | `output`, `openapi`, `views` | responses, and descriptions of endpoints |
 
 pub(crate) mod annotations;
 pub(crate) mod application;

@@ -1,18 +1,5 @@
 //! Background work that the leader of a shard repeats, about once a second.
 //!
-//! | file | what |
-//! |---|---|
-//! | `recovery` | finishes transactions whose coordinators are gone |
-//! | `retention` | forgets finished transactions and unused sessions |
-//! | `version_gc` | removes old versions of documents, and keeps readers from missing them |
-//! | `expiry` | deletes expired documents, in one task for all shards |
-//! | `cluster` | work that spans all shards, on one node |
-//! | `value_directories` | builds and deletes the directories of global and unique indexes, on the same node |
-//! | `index_build` | builds indexes of containers that had documents before |
-//! | `columns` | builds, updates and checks the columns of containers |
-//! | `settlement` | removes purged data from stored results, columns and text indexes |
-//! | `progress` | how far this work has got on each shard |
-//!
 //! A shard that does not answer delays only what needs it.
 
 pub(crate) mod cluster;

@@ -1,33 +1,5 @@
 //! The replicas of this node, both of shards and of the clock group.
 //!
-//! | file | what |
-//! |---|---|
-//! | `reconcile` | opens replicas as the cluster map says, and keeps the shards led here in step with it |
-//! | `failback` | when leadership goes back to the preferred copy |
-//! | `remove` | removes copies that the map has moved to other nodes |
-//! | `discard` | discards damaged replicas, which their leaders then rebuild |
-//! | `log_loss` | reports an accepted loss of the write-ahead log |
-//! | `purge` | erases the history of deleted documents |
-//! | `scrub_steps` | answers the requests of another node's scrub |
-//! | `seed` | fetches the state of a new replica while a backup is staged |
-//! | `write` | gives a write its timestamp, and takes it through the shard's log |
-//! | `write_queue` | proposes the writes of all shards in rounds |
-//! | `foreground` | holds bulk writes back while short requests arrive |
-//! | `resolved` | the timestamps at which replicas serve stale reads |
-//! | `read` | makes a replica ready for a timestamp, and reads there |
-//! | `changes` | reads for change feeds and document histories |
-//! | `serving` | turns requests away from the parent and the children of a split while they cannot serve |
-//! | `contact` | missed heartbeats and full disks that keep a group from committing |
-//! | `in_flight` | writes that are not decided yet, and latches |
-//! | `reservations` | the queues of contending writers |
-//! | `local_reads` | lets followers serve a snapshot |
-//! | `index_builds` | which shards this node builds indexes for |
-//! | `column_pace` | when the columns of a container are due for an update |
-//! | `inventory` | the timestamps and containers that a recovered control group must respect |
-//! | `clock_leader` | gives out timestamps while this node leads the clock group |
-//! | `distortion` | which times of day the timestamps do not match |
-//! | `grant_frames` | sends, answers and relays requests for timestamps |
-//!
 //! `transactions/`, `maintenance/` and `split/` add methods to [`Replicas`] as well.
 
 mod changes;

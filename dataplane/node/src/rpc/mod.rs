@@ -1,31 +1,5 @@
 //! gRPC services of the data role. They turn messages into calls of the coordinator or the replicas, and answers into
 //! messages.
-//!
-//! | file | service | port |
-//! |---|---|---|
-//! | `documents` | `DocumentService` | client |
-//! | `document_batches` | the responses to its batch reads | |
-//! | `document_streams` | the pieces of its streams | |
-//! | `page_token` | tokens of its lists | |
-//! | `admission` | memory for large requests, before they are received | client |
-//! | `containers` | `ContainerService` | client |
-//! | `deletions` | `DeletionService` | client |
-//! | `rules` | `RuleService` | client |
-//! | `changes` | `ChangeService` | client |
-//! | `indexes` | `IndexService` | client |
-//! | `query` | `QueryService` | client |
-//! | `query_limits` | the configured timeout and result limit | |
-//! | `query_statistics` | its ranking of query shapes | |
-//! | `forwarding` | `TransactionService`: serves each call here or forwards it | client |
-//! | `forwarded` | `ForwardService`: its calls from other nodes | peer |
-//! | `endpoint_wire` | the endpoint that such a call belongs to | |
-//! | `transactions` | the calls themselves | |
-//! | `runner`, `attempt` | whole transactions for the HTTP API, with their retries | |
-//! | `transaction_id` | its ids, and whom a transaction belongs to | |
-//! | `restore` | `RestoreService` | client |
-//! | `seed` | `SeedService` | peer |
-//! | `shard` | `ShardService`, for other nodes; they call it with `transport/` | peer |
-//! | `shard_calls`, `shard_stream` | its calls, and the lasting streams that carry them | |
 
 mod admission;
 mod attempt;

@@ -11,18 +11,6 @@
 //!
 //! A replica that may be damaged neither leads nor serves. Only erasing the database removes a damaged file. While that is not
 //! safe, for example because another node is damaged too, the node replaces just the replicas that it cannot read.
-//!
-//! | file | what |
-//! |---|---|
-//! | `verdict` | pure: what a comparison means, and when a replica may be discarded |
-//! | `record` | pure: when a pass is due, where it continues, and how many repairs are allowed |
-//! | `driver` | the task that runs passes and repairs |
-//! | `restore` | replaces an intact replica in the same way, for `restore-node` |
-//! | `tables` | verifies table files |
-//! | `comparison` | asks the replicas of a shard for digests and for their state |
-//! | `views` | holds the state of a shard at one log entry, and hashes it |
-//! | `pace` | limits the rate of reading |
-//! | `state` | what the task shares with request handlers and heartbeats |
 
 pub(crate) mod comparison;
 pub(crate) mod driver;

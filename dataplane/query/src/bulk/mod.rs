@@ -9,16 +9,6 @@
 //!
 //! Batch `n` commits under the write id (token, `n`), so at most one attempt at it commits, and the same log entry stores
 //! how far the update has come. Any node can therefore continue with nothing but the token.
-//!
-//! | file | what |
-//! |---|---|
-//! | `start` | the calls of clients |
-//! | `job` | compiles the query, and checks it against its token |
-//! | `token` | the identity of an update |
-//! | `position` | how far an update has come, as its commits record it |
-//! | `run` | the loop over the batches, with its retries |
-//! | `select`, `candidates` | finds the names of the documents once, and keeps them |
-//! | `transaction`, `batch_size` | one batch, and how many documents it takes |
 
 mod batch_size;
 mod candidates;

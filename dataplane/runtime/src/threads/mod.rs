@@ -10,14 +10,6 @@
 //!
 //! The right to run is a lease. Work that blocks without saying so, or never reaches a [`checkpoint`], therefore delays others
 //! only briefly, and cannot deadlock.
-//!
-//! | file | what |
-//! |---|---|
-//! | [`executor`] | lets the simulation run all of this work in a reproducible order |
-//! | `handle` | wakes a thread, and tells whether it is blocked |
-//! | `lanes` | who may run next |
-//! | `pool` | the threads, and their leases |
-//! | `turn` | what one thread does at a checkpoint and around a wait |
 
 pub mod executor;
 mod handle;

@@ -6,14 +6,6 @@
 //!  child     new ─────► Closed: accepts only imports ───────────────────────────────► open: an ordinary shard
 //! ```
 //!
-//! | file | what |
-//! |---|---|
-//! | `command` | what the logs of parent and children contain |
-//! | `state` | how far the split is, as a shard stores it |
-//! | `steps` | applies those commands |
-//! | `export` | reads the parent, and decides which child gets what |
-//! | `dirty_keys` | the keys that were written since they may have been copied |
-//!
 //! Children are opened only after the seal is committed, so at most one shard serves a hash.
 
 mod command;

@@ -29,18 +29,6 @@
 //! The commit timestamp is taken after the locks for a reason. It is larger than the timestamp of every reader that has
 //! read a document before the document was locked. So what these readers saw stays true.
 //!
-//! | file | what is in it |
-//! |---|---|
-//! | [`coordinator`] | the order of the steps, as a state machine: events in, actions out |
-//! | [`command`] | the steps as log entries |
-//! | [`participant`] | what each step does on a shard; every step may be repeated |
-//! | [`validation`] | conflicts: why a step cannot be done |
-//! | [`record`], [`status`] | what a shard stores about a transaction, and which changes of the record are allowed |
-//! | [`lock`] | locks on documents |
-//! | [`recovery`] | what to do about a lock that is in the way |
-//! | [`unfinished`] | what a shard's leader has to finish or may forget |
-//! | [`proposal`] | what a leader refuses before it is in the log |
-//!
 //! Percolator: Peng and Dabek, OSDI 2010. The record, and readers that push it, are also in CockroachDB: Taft et al.,
 //! SIGMOD 2020.
 

@@ -1,23 +1,5 @@
 //! Full text: finds words in texts, as `contains text` of XQuery and XPath Full Text 3.0 and the functions `ft:…` do.
 //!
-//! | file | what |
-//! |---|---|
-//! | [`language`] | stemming and stop words |
-//! | [`markup`] | which markup ends a word |
-//! | [`words`] | where words end, and in which form they are compared |
-//! | [`selection`] | what is looked for, and which words a text needs for it |
-//! | `options` | how the words of a selection are compared |
-//! | [`search`] | looks for it |
-//! | `text` | the words of a searched text |
-//! | `phrase` | compares them with the words of the search |
-//! | `positions` | positional filters, `occurs` and `not in` |
-//! | [`ranking`] | BM25 and its statistics |
-//! | [`inverted`] | searches many texts at once, by the positions of their words |
-//! | [`excerpts`] | the passages around hits |
-//! | `wildcard` | words with wildcards |
-//! | [`plain`] | the simple form of a search |
-//! | `box_options` | its options |
-//!
 //! Texts are searched as they are. An index has words in one form, from which `selection` tells which documents cannot match.
 
 #![allow(missing_docs, reason = "most variants and fields are named like the keywords that they stand for")]

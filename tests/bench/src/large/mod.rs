@@ -2,14 +2,6 @@
 //!
 //! The systems take turns step by step, and only one server runs at a time. The code is synchronous, because it does
 //! one thing at a time and talks to PostgreSQL through pipes. `tests/bench/README.md` describes the method.
-//!
-//! | file | what |
-//! |---|---|
-//! | [`orders`], [`queries`], [`answers`] | the data, the queries and their expected results |
-//! | [`database`], [`node`], [`postgres`], [`duckdb`] | the systems under test |
-//! | [`confinement`], [`cgroup`] | limits, CPU time and memory |
-//! | [`steps`], [`writes`] | the measurements |
-//! | [`work`], [`report`], [`section`] | what a run keeps, and what it prints |
 
 mod answers;
 mod cgroup;

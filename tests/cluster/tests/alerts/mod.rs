@@ -1,10 +1,5 @@
 //! The alerts and the dashboard of `deploy/observability` use metrics that exist, and the alerts fire when they should.
 //!
-//! | file | what is in it |
-//! |---|---|
-//! | `files` | reads the alerts, the dashboard and the documented metrics |
-//! | `promtool` | evaluates expressions |
-//!
 //! Alerts are evaluated over a single scrape, so these tests cover neither how long a condition has to hold nor the alerts
 //! that compare values over a period. See `tests/packages/alerts` for tests over time.
 

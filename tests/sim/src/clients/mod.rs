@@ -1,24 +1,5 @@
 //! The clients of a simulated cluster.
 //!
-//! | file | what |
-//! |---|---|
-//! | [`documents`] | write and read single documents |
-//! | [`accounts`] | transfer money in transactions, and check the total |
-//! | `contenders` | increment the same documents with write ids, and must not starve |
-//! | `updaters` | increment documents with updating queries over HTTP |
-//! | `patchers` | patch one JSON document over HTTP |
-//! | [`lists`] | append to lists and read them in transactions |
-//! | [`keyed`] | move documents between shard keys |
-//! | [`renewed`] | deletes a container and creates it again |
-//! | `custodian` | purges, swaps, reverts and undeletes |
-//! | [`totals`] | deletes documents, and checks cached sums and counts |
-//! | `feed` | mirrors containers from their change feeds, and reads their history |
-//! | `expiring` | writes documents that expire |
-//! | `users` | competes for the values of a unique index, while indexes are built and dropped |
-//! | `twins` | moves two documents with the same value, over which no unique index may be built |
-//! | [`transactions`] | the steps of a transaction, for all of them |
-//! | `final_checks` | the checks of transactions and locks when no faults are left |
-//!
 //! Each operation goes to the public services of a random node that is up. An operation without an answer has an unknown outcome.
 
 pub mod accounts;

@@ -3,11 +3,6 @@
 //! ```text
 //!  clients write ─► a split, a removal or a lagging node ─► disks are destroyed ─► advice, until healthy ─► checks ─► once more
 //! ```
-//!
-//! | file | what |
-//! |---|---|
-//! | `advice` | the operator |
-//! | `ledger` | the clients, and what must be left of their writes |
 
 mod advice;
 mod ledger;

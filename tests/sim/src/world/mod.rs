@@ -7,21 +7,6 @@
 //!
 //! Only the disks and the interfaces to the network are simulated. A crash is a power cut: it loses
 //! everything that was not synced to the log or flushed to the state.
-//!
-//! | file | what |
-//! |---|---|
-//! | `config` | the configuration, and the map that a cluster begins with |
-//! | [`clock`] | clocks that can be wrong |
-//! | [`controllers`], `peer_port` | starts the control plane on a node; carries its calls |
-//! | `control_plane` | the data nodes' access to it |
-//! | `client_port` | the public services |
-//! | `engine` | the document database |
-//! | `disks` | checks of disks, and disks that go back in time |
-//! | `lost_disks` | disks that are lost for good |
-//! | `lost_logs` | write-ahead logs that are deleted or cut short |
-//! | `checked_clock` | watches the timestamps that nodes receive |
-//! | `map` | how the cluster map changes, and how nodes learn of it |
-//! | `process` | starts and ends nodes |
 
 mod checked_clock;
 mod client_port;

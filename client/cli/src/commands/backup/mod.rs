@@ -1,13 +1,4 @@
 //! `backup`: writes the documents of a cluster to an archive, as they are at one moment, and looks at archives.
-//!
-//! | file | what |
-//! |---|---|
-//! | `summary` | reports a finished backup |
-//! | `inspect` | `backup ls` and `backup verify` |
-//! | `origin` | what `restore`, `restore-node` and `verify` read |
-//! | `keys` | the keys of encrypted archives |
-//! | `secrets` | users, roles and keys under a passphrase; also for `restore` |
-//! | `interruption` | Ctrl-C; also for `restore` |
 
 mod inspect;
 pub(crate) mod interruption;

@@ -1,12 +1,5 @@
 //! `drill`: breaks something on a live cluster on purpose, proves that nothing is lost, and mends it. The drills
 //! themselves are in `client/drill`.
-//!
-//! | file | what |
-//! |---|---|
-//! | `ls` | which drills there are, and which can run here |
-//! | `run` | runs one, or all that can run |
-//! | `reports` | where reports are kept, and how they are shown |
-//! | `reach` | finds the servers on this machine |
 
 mod ls;
 mod reach;

@@ -1,11 +1,4 @@
 //! `secure`: how closed the cluster is, and the steps to close it.
-//!
-//! | file | what |
-//! |---|---|
-//! | `all` | the password and the context of `--all` |
-//! | `expiry` | certificates that expire soon |
-//! | `steps` | waits until a step holds, and takes all steps at once |
-//! | `text` | what is printed |
 
 mod all;
 pub(crate) mod expiry;

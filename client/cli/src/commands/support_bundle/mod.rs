@@ -1,10 +1,4 @@
 //! `support-bundle`: one archive with what is needed to diagnose a cluster, including one that is broken.
-//!
-//! | file | what |
-//! |---|---|
-//! | `collect` | asks the nodes |
-//! | `bundle` | turns their answers into files; pure |
-//! | `archive` | writes the files |
 
 mod archive;
 mod bundle;
