@@ -353,8 +353,8 @@ impl Client {
                 }
             }
             // The nodes that this one misses may be frozen, so the call goes only to a node that answers a check.
-            let lacks_clock = fallback.is_some() && error.code == Code::ClockUnavailable;
-            if is_retryable && (repeats || fallback.is_some()) && (retry::is_from_minority(error) || lacks_clock) {
+            let lacks_oracle = fallback.is_some() && error.code == Code::ClockUnavailable;
+            if is_retryable && (repeats || fallback.is_some()) && (retry::is_from_minority(error) || lacks_oracle) {
                 let is_new = minority.add(&node.address, error);
                 hint = pool.responsive_node(&minority.excluded, last_pause).await;
                 if hint.is_some() && is_new && Instant::now() < deadline {

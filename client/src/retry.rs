@@ -119,7 +119,7 @@ pub(crate) struct Minority {
     answering: BTreeSet<String>,
     silent: BTreeSet<String>,
     /// A node has no timestamp oracle, which does not tell whether the oracle is electing a leader or has lost its quorum.
-    lacks_clock: bool,
+    lacks_oracle: bool,
 }
 
 impl Minority {
@@ -127,7 +127,7 @@ impl Minority {
     pub(crate) fn add(&mut self, address: &str, error: &PublicError) -> bool {
         self.answering.extend(replicas(error, "answering").into_iter().map(str::to_owned));
         self.silent.extend(replicas(error, "silent").into_iter().map(str::to_owned));
-        self.lacks_clock |= error.code == Code::ClockUnavailable;
+        self.lacks_oracle |= error.code == Code::ClockUnavailable;
         if self.addresses.iter().all(|known| known != address) {
             self.addresses.push(address.to_owned());
         }
@@ -150,7 +150,7 @@ impl Minority {
 
     /// How long a read waits for a quorum before it falls back to a stale one.
     pub(crate) fn recovery_time(&self, is_starting: bool) -> Duration {
-        if self.lacks_clock {
+        if self.lacks_oracle {
             Duration::from_millis(ORACLE_ELECTION_WAIT_MS)
         } else if is_starting || self.adds_up_to_majority() {
             Duration::from_millis(REJOIN_WAIT_MS)

@@ -37,7 +37,7 @@ impl From<&MapNode> for Peer {
 
 impl Groups {
     /// Reports the time of `clock` to other nodes from now on.
-    pub fn serve_clock(&self, clock: Arc<ClusterClock>) {
+    pub fn serve_oracle(&self, clock: Arc<ClusterClock>) {
         // A process has one clock.
         drop(self.cluster_clock.set(clock));
     }
@@ -57,7 +57,7 @@ impl Groups {
                 if let Some(map) = map {
                     let own = groups.config().own.raft_id;
                     let readings = groups.read_clocks(&clock, &witnesses(&map, own)).await;
-                    let oracle = groups.get(GroupId::CLOCK);
+                    let oracle = groups.get(GroupId::ORACLE);
                     clock.update(&readings, oracle.is_some_and(|oracle| oracle.status().voters.keys().eq([&own])));
                     was_wrong = log_change(&clock, was_wrong);
                 }

@@ -15,7 +15,7 @@ use crate::machine::{Machine, Raft};
 use crate::meter::{Election, GroupMeter, GroupMetrics};
 use crate::network::{Network, OutgoingSnapshots};
 use crate::openraft_errors::{raft_error, stopped};
-use crate::pace::NewCopies;
+use crate::pace::NewReplicas;
 use crate::peer::Peer;
 use crate::read_barrier::ReadBarriers;
 use crate::repetitions::LeaderChanges;
@@ -59,7 +59,7 @@ struct Inner {
     machine: Machine,
     meter: Arc<GroupMeter>,
     outgoing_snapshots: Arc<OutgoingSnapshots>,
-    new_copies: Arc<NewCopies>,
+    new_replicas: Arc<NewReplicas>,
     disk: Arc<DiskHealth>,
     barriers: Arc<ReadBarriers>,
     transport: Arc<dyn Transport>,
@@ -96,7 +96,7 @@ impl RaftGroup {
             group: id,
             meter,
             outgoing_snapshots,
-            new_copies,
+            new_replicas,
             disk,
             log,
             transport,
@@ -119,7 +119,7 @@ impl RaftGroup {
                 machine,
                 meter,
                 outgoing_snapshots,
-                new_copies,
+                new_replicas,
                 disk,
                 barriers,
                 transport,
@@ -233,8 +233,8 @@ impl RaftGroup {
         &self.inner.disk
     }
 
-    pub(crate) fn new_copies(&self) -> &NewCopies {
-        &self.inner.new_copies
+    pub(crate) fn new_replicas(&self) -> &NewReplicas {
+        &self.inner.new_replicas
     }
 
     pub(crate) fn tuning(&self) -> Tuning {
@@ -355,7 +355,7 @@ impl RaftGroup {
         let metrics = self.inner.metrics.borrow_watched();
         let own = self.own().raft_id;
         let is_elected = metrics.vote.committed && metrics.vote.leader_id.voted_for == own;
-        // A copy that was removed and came back may still have the vote by which it led, but it is no member, or does
+        // A replica that was removed and came back may still have the vote by which it led, but it is no member, or does
         // not lead again yet.
         let is_member = || metrics.membership_config.membership().get_node(&own).is_some();
         (is_elected && metrics.state == ServerState::Leader && is_member())

@@ -214,7 +214,7 @@ impl Groups {
             transport: self.transport.clone(),
             tuning: self.tuning.clone(),
             pace: self.pace.clone(),
-            new_copies: Arc::default(),
+            new_replicas: Arc::default(),
             disk: self.disk.clone(),
             commit_notice_delay: Duration::from_millis(COMMIT_NOTICE_MS_MAX),
             ticker: self.config.ticker,
@@ -416,7 +416,7 @@ impl Groups {
     }
 
     /// Stops a group and discards its log. The vote stays, and the last log position too. Other members may not know
-    /// yet that this copy is gone, and the copy may come back before they do. Without these two it could vote twice in
+    /// yet that this replica is gone, and the replica may come back before they do. Without these two it could vote twice in
     /// one term, or elect a leader that lacks committed entries.
     ///
     /// The caller keeps the state, which no task uses any more. An error means that the log cannot be read or written.

@@ -48,7 +48,7 @@ use tokio::time::Instant;
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Heartbeat {
     pub(crate) leader: u64,
-    /// The groups that the sender leads and the receiver has a copy of, each with its term.
+    /// The groups that the sender leads and the receiver has a replica of, each with its term.
     pub(crate) led: Vec<(u32, u64)>,
 }
 
@@ -400,7 +400,7 @@ impl Groups {
         let body = encode(&Heartbeat { leader: self.config().own.raft_id, led: Vec::new() });
         let transport = self.transport();
         async move {
-            let answer = transport.call(&peer, lane, GroupId::CLOCK, Kind::Heartbeat, body);
+            let answer = transport.call(&peer, lane, GroupId::ORACLE, Kind::Heartbeat, body);
             matches!(tokio::time::timeout(limit, answer).await, Ok(Ok(_) | Err(TransportError::Refused { .. })))
         }
     }
@@ -465,7 +465,7 @@ async fn send_heartbeat(groups: Weak<Groups>, transport: Arc<dyn Transport>, out
 /// Repeats a heartbeat. If the peer rejects that, a full one follows at once, so that its groups miss none.
 async fn send_repetition(groups: Weak<Groups>, transport: Arc<dyn Transport>, confirmed: Arc<Confirmed>, sent: Sent) {
     let body = encode(&confirmed.repetition);
-    let answer = transport.call(&confirmed.peer, Lane::Heartbeat, GroupId::CLOCK, Kind::RepeatedHeartbeat, body);
+    let answer = transport.call(&confirmed.peer, Lane::Heartbeat, GroupId::ORACLE, Kind::RepeatedHeartbeat, body);
     let is_accepted = match tokio::time::timeout(Duration::from_millis(HEARTBEAT_ANSWER_MS_MAX), answer).await {
         Ok(Ok(body)) => decode("heartbeat response", &body).unwrap_or(false),
         Ok(Err(TransportError::Refused { .. })) => false,

@@ -88,7 +88,7 @@ impl Groups {
     }
 
     /// Fails if the sender is abandoned, or if the snapshot is that of a shard and the disk is full. The control group and
-    /// the clock group are small, and everybody needs them.
+    /// the oracle are small, and everybody needs them.
     pub(crate) fn admit_snapshot(&self, group: GroupId, vote: &[u8]) -> Result<(), String> {
         self.admit_sender(vote)?;
         if group.as_shard().is_some() && self.disk().is_full() {
@@ -131,7 +131,7 @@ impl RaftGroup {
                 if request.entries.first().is_some_and(|first| first.log_id.index != next_index) {
                     return Err(format!("the entries do not begin at index {next_index}"));
                 }
-                // The control group and the clock group write little, and everybody needs them.
+                // The control group and the oracle write little, and everybody needs them.
                 let bytes: usize = request.entries.iter().map(command_bytes).sum();
                 if self.id().as_shard().is_some() && !self.disk().admits(bytes) {
                     return Err(Rejection::DiskFull.to_string());

@@ -71,11 +71,11 @@
 //! | `log_budget` | limits the disk space of all logs together |
 //! | `log_size` | how many bytes a log has |
 //! | `leader_commit` | the leader's commit index, as a lagging replica knows it |
-//! | `lost_entries` | copies whose disk lacks entries that they had |
+//! | `lost_entries` | replicas whose disk lacks entries that they had |
 //! | `migrations` | reads what earlier releases have stored |
 //! | `log_loss` | replicas whose write-ahead log was deleted or cut short |
 //! | `seed` | a new replica starts from a state that was installed before it was opened |
-//! | `only_member` | a copy goes on without the others, which are lost |
+//! | `only_member` | a replica goes on without the others, which are lost |
 //! | `fence` | rejects and stops nodes that were declared lost |
 //! | `rejection` | the reasons for which a peer rejects a request, and their texts on the wire |
 //! | `supervisor` | decides when a group needs a snapshot, purges its log, and notices when it ends |

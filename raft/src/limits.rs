@@ -307,7 +307,7 @@ pub const EXHAUSTED_DISK_ALLOWANCE_BYTES: usize = 1 << 20;
 /// Time between two looks whether a drill still cuts the network, in milliseconds.
 pub const CUT_POLL_MS: u64 = 50;
 
-/// How long a node rests after each piece of a log that it sends to a new copy, in percent of the time that the piece has taken. One
+/// How long a node rests after each piece of a log that it sends to a new replica, in percent of the time that the piece has taken. One
 /// piece is on its way at a time, so that requests have the disks of the receivers for half of the time.
 pub const LOG_COPY_REST_PERCENT: u32 = 100;
 
@@ -318,7 +318,7 @@ pub const SNAPSHOT_COPY_REST_PERCENT: u32 = 500;
 /// and one slow receiver must not hold up the others.
 pub const COPY_APPLY_WAIT_MS_MAX: u64 = 2_000;
 
-/// Longest silence of the receiver of a new copy after which it still takes turns with others, in milliseconds: some heartbeats.
+/// Longest silence of the receiver of a new replica after which it still takes turns with others, in milliseconds: some heartbeats.
 pub const COPY_TURN_AFTER_MS_MAX: u64 = 500;
 
 /// Pause before a node with a slow or full disk asks again who could lead instead, in milliseconds: soon enough for a user, and next to
@@ -369,7 +369,7 @@ pub const CLOCK_TOLERANCE_MS: u64 = 1_000;
 /// of unsynchronized clocks, and less than a mistaken time zone.
 pub const CLOCK_DISPUTE_MS: u64 = 10 * 60 * 1_000;
 
-/// Groups whose log tails may all reach their full size, in groups: the default number of shards, the clock group and the
+/// Groups whose log tails may all reach their full size, in groups: the default number of shards, the oracle and the
 /// control group. More groups share that memory.
 pub const FULL_TAILS_MAX: u64 = 18;
 

@@ -201,7 +201,7 @@ impl LinkHealth {
         }
     }
 
-    /// Notes that a replica is being copied to `receiver`, which may be this node. Probes queue behind the copy.
+    /// Notes that a replica is being copied to `receiver`, which may be this node. Probes queue behind the replica.
     pub(crate) fn note_transfer(&mut self, receiver: u64) {
         for (_, link) in self.links.iter_mut().filter(|(peer, _)| receiver == self.own || receiver == **peer) {
             link.busy_rounds = PROBES_KEPT_MAX as u32 + VIEW_ROUNDS_MAX;

@@ -11,7 +11,7 @@
 //! that has less than it once confirmed stores how far it was, `catch_up_to`, and takes no part in elections until its
 //! log gets there again. That happens in two cases:
 //!
-//! - Its copy was removed from this node, and comes back empty before all members know that it was removed.
+//! - Its replica was removed from this node, and comes back empty before all members know that it was removed.
 //! - Its disk went back in time: a virtual machine was restored, or a folder came from a backup. The disk itself does
 //!   not show that. The leader knows what the replica has confirmed, and says so with every append.
 //!

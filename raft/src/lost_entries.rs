@@ -1,17 +1,17 @@
-//! Finds copies that lack entries which they once had, and lets them catch up from the others.
+//! Finds replicas that lack entries which they once had, and lets them catch up from the others.
 //!
 //! **A gap between state and log.** The log has been purged beyond the last entry that the stored state contains.
 //!
 //! ```text
 //!  state ───────────┤        lost        ├── log ───────┤
-//!                   │                                   └─ no part in elections before the copy gets here again
+//!                   │                                   └─ no part in elections before the replica gets here again
 //!                   └─ the leader sends everything from here on
 //! ```
 //!
-//! Such a copy keeps its state, discards its log, and catches up like a copy that was away for long. If there are no
-//! other copies, nothing is changed: to go on from the old state would silently lose confirmed writes.
+//! Such a replica keeps its state, discards its log, and catches up like a replica that was away for long. If there are no
+//! other replicas, nothing is changed: to go on from the old state would silently lose confirmed writes.
 //!
-//! **A disk that went back in time.** Such a copy has no gap. Its leader tells it what it has confirmed.
+//! **A disk that went back in time.** Such a replica has no gap. Its leader tells it what it has confirmed.
 
 use crate::error::StateFault;
 use crate::group::RaftGroup;
@@ -46,12 +46,12 @@ impl RaftGroup {
 }
 
 impl Groups {
-    /// Opens a group as [`Groups::open`] does. If the copy has a gap and there are other copies, it catches up from
+    /// Opens a group as [`Groups::open`] does. If the replica has a gap and there are other replicas, it catches up from
     /// them.
     ///
-    /// A gap or a lost write-ahead log in the only copy is an error, and nothing is changed.
+    /// A gap or a lost write-ahead log in the only replica is an error, and nothing is changed.
     #[boxed]
-    pub async fn open_copy(
+    pub async fn open_replica(
         &self,
         id: GroupId,
         mut state: Box<dyn ReplicatedState>,

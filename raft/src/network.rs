@@ -25,7 +25,7 @@ use crate::limits::{
 use crate::log_store::LogStore;
 use crate::meter::{GroupMeter, count};
 use crate::overlap::{Append, overlapped};
-use crate::pace::{NewCopies, Pace, rest_after_chunk, rest_after_entries};
+use crate::pace::{NewReplicas, Pace, rest_after_chunk, rest_after_entries};
 use crate::peer::Peer;
 use crate::quorum::repeat_until_answered;
 use crate::snapshot::{SnapshotData, SnapshotReader};
@@ -85,7 +85,7 @@ struct PacedSnapshot {
     meter: Arc<GroupMeter>,
     tuning: SharedTuning,
     pace: Arc<Pace>,
-    /// When the last chunk was handed out, if it is for a new copy.
+    /// When the last chunk was handed out, if it is for a new replica.
     handed_out: Option<Instant>,
 }
 
@@ -113,7 +113,7 @@ pub(crate) struct Network {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) tuning: SharedTuning,
     pub(crate) pace: Arc<Pace>,
-    pub(crate) new_copies: Arc<NewCopies>,
+    pub(crate) new_replicas: Arc<NewReplicas>,
     pub(crate) disk: Arc<DiskHealth>,
     /// How long a notice of the commit index may wait for the next entry.
     pub(crate) commit_notice_delay: Duration,
@@ -198,7 +198,7 @@ impl Link {
     /// Whether an append may follow an unanswered one.
     fn allow_overlap(&self) -> bool {
         self.network.transport.distance() >= Duration::from_millis(DISTANT_ROUND_TRIP_MS_MIN)
-            && !self.network.new_copies.contains(self.peer.raft_id)
+            && !self.network.new_replicas.contains(self.peer.raft_id)
     }
 
     fn refusal(&self, reason: &str) -> RPCError<C> {
@@ -206,7 +206,7 @@ impl Link {
         RPCError::Unreachable(unreachable(&error))
     }
 
-    /// Repeats an empty append until one of the copies is answered. openraft sends the next one only after that.
+    /// Repeats an empty append until one of the replicas is answered. openraft sends the next one only after that.
     async fn heartbeat(&self, request: Bytes, ttl: Duration) -> Result<Bytes, RPCError<C>> {
         let send =
             || self.call(Lane::Urgent, Kind::Append, RPCTypes::AppendEntries, request.clone(), ttl).map(Result::ok);
@@ -262,8 +262,8 @@ impl Link {
         // If the follower's disk went back in time, it learns by this what it had confirmed.
         let body = encode(&(request.to_layout(), log.acked_by(follower, term).to_layout()));
         drop(request);
-        // A new copy gets the log instead of a snapshot as long as the log goes back to its beginning.
-        let is_copied = !request_is_empty && self.network.new_copies.contains(follower);
+        // A new replica gets the log instead of a snapshot as long as the log goes back to its beginning.
+        let is_copied = !request_is_empty && self.network.new_replicas.contains(follower);
         // Who does not answer must not keep others waiting.
         let is_heard = || contact.answered_ms().get(&follower).is_some_and(|ago_ms| *ago_ms < COPY_TURN_AFTER_MS_MAX);
         let _turn = if is_copied && is_heard() { Some(self.network.pace.turn().await) } else { None };
@@ -444,7 +444,7 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
         let _sending =
             network.outgoing_snapshots.begin(self.peer.raft_id, snapshot.meta.last_log_id.map_or(0, |last| last.index));
         let (meter, tuning, pace) = (network.meter.clone(), network.tuning.clone(), network.pace.clone());
-        let handed_out = network.new_copies.contains(self.peer.raft_id).then(Instant::now);
+        let handed_out = network.new_replicas.contains(self.peer.raft_id).then(Instant::now);
         let chunks = Box::new(PacedSnapshot { chunks, meter, tuning, pace, handed_out });
         let send = network.transport.send_snapshot(&self.peer, network.group, vote.encode(), meta, chunks);
         let ttl = option.hard_ttl();

@@ -1,11 +1,11 @@
-//! Lets a copy go on without the others, when these are lost for good and an operator accepts what that costs.
+//! Lets a replica go on without the others, when these are lost for good and an operator accepts what that costs.
 //!
 //! ```text
-//!  log of the copy ────────────────┤ only this copy is a member, in a new term ─► it elects itself, and commits all that it has
+//!  log of the replica ─────────────┤ only this replica is a member, in a new term ─► it elects itself, and commits all that it has
 //!  logs of the others ──────────────────────┤ lost
 //! ```
 //!
-//! Entries that only the others had are gone, and those that only this copy had count as committed. The others must never come
+//! Entries that only the others had are gone, and those that only this replica had count as committed. The others must never come
 //! back: as a majority they would go on as well.
 
 use crate::error::StateFault;
@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 impl Groups {
-    /// Makes this process the only member of a group that is not open. `state` is the copy's state; a new one begins empty.
+    /// Makes this process the only member of a group that is not open. `state` is the replica's state; a new one begins empty.
     /// The next [`Groups::open`] elects this process.
     ///
     /// An error means that the log or the state cannot be read or written. The process should stop.

@@ -1,8 +1,8 @@
-//! Keeps the copies that a process sends to other nodes from taking disk, network and cores away from requests.
+//! Keeps the replicas that a process sends to other nodes from taking disk, network and cores away from requests.
 //!
 //! After each piece the sender rests for at least as long as the piece has taken. A busy receiver answers late, and so gets less.
 //! Pieces of the log take turns, whatever their groups and receivers are. Besides, an operator can set a rate. All of this holds only
-//! for new copies: a voter that was away has to catch up soon.
+//! for new replicas: a voter that was away has to catch up soon.
 
 use crate::limits::{LOG_COPY_REST_PERCENT, SNAPSHOT_COPY_REST_PERCENT};
 use parking_lot::Mutex;
@@ -42,7 +42,7 @@ impl Pace {
         QueuedAppend { pace: self, bytes, total_bytes }
     }
 
-    /// Waits until no other piece of a log is on its way to a new copy. The next one may go when the guard is dropped.
+    /// Waits until no other piece of a log is on its way to a new replica. The next one may go when the guard is dropped.
     pub(crate) async fn turn(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.turn.lock().await
     }
@@ -69,11 +69,11 @@ pub(crate) fn rest_after_chunk(took: Duration) -> Duration {
     took * SNAPSHOT_COPY_REST_PERCENT / 100
 }
 
-/// The members of a group that have no vote yet, because their copies are being made.
+/// The members of a group that have no vote yet, because their replicas are being made.
 #[derive(Default, Debug)]
-pub(crate) struct NewCopies(Mutex<BTreeSet<u64>>);
+pub(crate) struct NewReplicas(Mutex<BTreeSet<u64>>);
 
-impl NewCopies {
+impl NewReplicas {
     pub(crate) fn set(&self, members: BTreeSet<u64>) {
         *self.0.lock() = members;
     }

@@ -53,7 +53,7 @@ where
     agree
 }
 
-/// Sends a request again in every period until one of the copies is answered. `send` returns `None` when no answer
+/// Sends a request again in every period until one of the replicas is answered. `send` returns `None` when no answer
 /// came.
 pub(crate) async fn repeat_until_answered<F, R>(period: Duration, send: impl Fn() -> F) -> R
 where

@@ -145,7 +145,7 @@ impl RaftGroup {
                 let applied = now.last_applied.map_or(0, |log| log.index);
                 let members = &now.membership_config;
                 let voters: BTreeSet<u64> = members.voter_ids().collect();
-                self.new_copies().set(members.nodes().map(|(id, _)| *id).filter(|id| !voters.contains(id)).collect());
+                self.new_replicas().set(members.nodes().map(|(id, _)| *id).filter(|id| !voters.contains(id)).collect());
                 (now.running_state.is_ok(), now.current_leader, applied, now.snapshot, now.state, now.current_term)
             };
             if !running {

@@ -105,7 +105,7 @@ async fn a_learner_receives_the_log_no_faster_than_it_applies_it() {
     let (mut sim, leads) = three_of_four(44).await;
     sim.net.set_weather(Weather::default());
     let new = (leads + 3) % 4;
-    sim.replace_copy(new).await;
+    sim.replace_replica(new).await;
     let leader = sim.group(leads);
     let writes = (0..6 * APPEND_ENTRIES_MAX).map(|number| leader.propose(number.to_string().into()));
     futures::future::try_join_all(writes).await.unwrap();

@@ -1,4 +1,4 @@
-//! A copy goes on alone after the majority of its group was lost for good.
+//! A replica goes on alone after the majority of its group was lost for good.
 
 use crate::common::sim::{Shape, Sim, pass, peer};
 
@@ -10,7 +10,7 @@ async fn grow(sim: &Sim, leader: usize, members: &[u64]) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_last_copy_keeps_what_it_has_and_gets_others_again() {
+async fn the_last_replica_keeps_what_it_has_and_gets_others_again() {
     // A short log, so that the state has entries which the log no longer has.
     let short = Shape { snapshot_threshold: 100, max_log_entries: 100, purge_margin_entries: 0, ..Shape::default() };
     let mut sim = Sim::start(51, short).await;
@@ -31,7 +31,7 @@ async fn the_last_copy_keeps_what_it_has_and_gets_others_again() {
     assert_eq!(sim.write("alone again").await, left);
 
     sim.restart(0).await;
-    sim.replace_copy(0).await;
+    sim.replace_replica(0).await;
     grow(&sim, left, &[1, 3]).await;
     let all = sim.converged().await;
     assert_eq!((all.len(), &all[299][..], &all[300][..]), (302, &b"299"[..], &b"alone"[..]));
@@ -39,13 +39,13 @@ async fn the_last_copy_keeps_what_it_has_and_gets_others_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_group_without_any_copy_begins_again() {
+async fn a_group_without_any_replica_begins_again() {
     let mut sim = Sim::start(52, Shape::default()).await;
     sim.write("lost").await;
     sim.converged().await;
     sim.crash(0).await;
     sim.crash(1).await;
-    sim.replace_copy(2).await;
+    sim.replace_replica(2).await;
     sim.leave_alone(2).await;
     assert_eq!(sim.write("new").await, 2);
     assert_eq!(sim.converged().await, ["new"]);

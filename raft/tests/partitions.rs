@@ -280,7 +280,7 @@ async fn a_removed_leader_that_comes_back_does_not_lead() {
     let mut sim = Sim::start(9, Shape::default()).await;
     let led = sim.leader().await;
     sim.net.isolate(&[sim.nodes[led].id]);
-    sim.replace_copy(led).await;
+    sim.replace_replica(led).await;
     assert_eq!(sim.group(led).leadership(), None);
     sim.net.heal();
     sim.write("later").await;
@@ -288,10 +288,10 @@ async fn a_removed_leader_that_comes_back_does_not_lead() {
     sim.assert_no_faults();
 }
 
-/// A member that has not heard of the change may ask the removed copy for its vote, and may lack what that copy had
+/// A member that has not heard of the change may ask the removed replica for its vote, and may lack what that replica had
 /// confirmed.
 #[tokio::test(start_paused = true)]
-async fn a_returned_copy_votes_for_nobody_who_lacks_its_old_log() {
+async fn a_returned_replica_votes_for_nobody_who_lacks_its_old_log() {
     let mut sim = Sim::start(8, Shape { nodes: 4, ..Shape::default() }).await;
     let leads = sim.leader().await;
     let [behind, goes, comes] = [1, 2, 3].map(|next| (leads + next) % 4);
@@ -303,7 +303,7 @@ async fn a_returned_copy_votes_for_nobody_who_lacks_its_old_log() {
         pass(100).await;
     }
     let term = sim.group(goes).status().term;
-    sim.replace_copy(goes).await;
+    sim.replace_replica(goes).await;
     assert!(sim.group(goes).status().term >= term, "it keeps its vote");
 
     sim.net.heal();
@@ -320,7 +320,7 @@ async fn a_returned_copy_votes_for_nobody_who_lacks_its_old_log() {
         }
         pass(100).await;
     }
-    // With the leader down, the group needs the vote of the returned copy.
+    // With the leader down, the group needs the vote of the returned replica.
     sim.crash(leads).await;
     sim.write("later").await;
     // Followers hear the commit index a little later.

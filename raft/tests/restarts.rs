@@ -88,7 +88,7 @@ async fn state_now(sim: &mut Sim, at: usize) -> Kept {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_copy_with_a_gap_has_no_vote_until_it_has_caught_up() {
+async fn a_replica_with_a_gap_has_no_vote_until_it_has_caught_up() {
     let mut sim = Sim::start(34, Shape { nodes: 3, ..SHORT }).await;
     live(&sim, 0).await;
     let leads = sim.leader().await;
@@ -121,7 +121,7 @@ async fn a_copy_with_a_gap_has_no_vote_until_it_has_caught_up() {
 
 /// The old state names this node as the only member, so it could elect itself.
 #[tokio::test(start_paused = true)]
-async fn a_copy_with_a_gap_does_not_elect_itself_by_old_members() {
+async fn a_replica_with_a_gap_does_not_elect_itself_by_old_members() {
     let mut sim = Sim::start(35, Shape { nodes: 3, ..SHORT }).await;
     let torn = sim.leader().await;
     let change = async |sim: &Sim, members: &[u64]| {
@@ -153,7 +153,7 @@ async fn a_copy_with_a_gap_does_not_elect_itself_by_old_members() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_only_copy_with_a_gap_is_refused_and_left_unchanged() {
+async fn the_only_replica_with_a_gap_is_refused_and_left_unchanged() {
     let mut sim = Sim::start(36, SHORT).await;
     live(&sim, 0).await;
     let early = state_now(&mut sim, 0).await;

@@ -60,10 +60,10 @@ impl History {
     }
 }
 
-/// The memory of a snapshot, estimated from its nodes, shards, copies and events.
+/// The memory of a snapshot, estimated from its nodes, shards, replicas and events.
 fn estimate(cluster: &ClusterSnapshot) -> usize {
-    let copies: usize = cluster.shards.iter().map(|shard| shard.replicas.len()).sum();
-    512 + cluster.nodes.len() * 512 + cluster.shards.len() * 256 + copies * 160 + cluster.events.len() * 256
+    let replicas: usize = cluster.shards.iter().map(|shard| shard.replicas.len()).sum();
+    512 + cluster.nodes.len() * 512 + cluster.shards.len() * 256 + replicas * 160 + cluster.events.len() * 256
 }
 
 #[cfg(test)]

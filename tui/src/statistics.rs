@@ -1,5 +1,4 @@
-//! Fetches query statistics while a screen shows them. They are not recorded, because recordings are shared and older releases
-//! have to read them.
+//! Fetches query statistics while a screen shows them. They are not recorded, because recordings are shared.
 
 use crate::event::Event;
 use crate::limits::{SHAPES_MAX, STATISTICS_INTERVAL_MS_MIN};

@@ -23,7 +23,7 @@ fn operation(kind: &str, node: &str, state: &str, before_s: u64, (done, all): (u
     }
 }
 
-/// A node is being removed, another one is in maintenance, and shards lack copies.
+/// A node is being removed, another one is in maintenance, and shards lack replicas.
 fn cluster() -> ClusterSnapshot {
     let step = |shard: u32, to: &str, percent| OperationStep {
         group: format!("shard {shard}"),

@@ -137,11 +137,11 @@ async fn add_node(stage: &Stage<'_>) -> Result<String, DrillError> {
     stage.watcher.until(is_member).await;
     (stage.tell)(&format!("{name} has joined"));
     stage.even_out().await?;
-    let has_copies = |cluster: &ClusterSnapshot| {
+    let has_replicas = |cluster: &ClusterSnapshot| {
         let node = cluster.nodes.iter().find(|node| node.name == name);
         trouble(cluster).is_none() && node.is_some_and(|node| node.shard_copies > 0)
     };
-    stage.watcher.until(has_copies).await;
+    stage.watcher.until(has_replicas).await;
     (stage.tell)(&format!("{name} has received its replicas"));
     Ok(name)
 }

@@ -26,16 +26,16 @@ pub(crate) async fn act(stage: &Stage<'_>) -> Result<(), DrillError> {
     let at = serde_json::from_str::<Value>(&told).ok().and_then(|told| told["timestamp"].as_str()?.parse().ok());
     let at: u64 = at.ok_or_else(|| DrillError::Program { line: "phoenixmldb-cluster backup".into(), why: told })?;
     (stage.tell)("the container is backed up");
-    let copy = format!("{container}-restored");
-    stage.undo_later(Undo::Container(copy.clone()));
-    stage.program.run(&["restore", "--from", &file, "--container", container, "--as", &copy]).await?;
+    let replica = format!("{container}-restored");
+    stage.undo_later(Undo::Container(replica.clone()));
+    stage.program.run(&["restore", "--from", &file, "--container", container, "--as", &replica]).await?;
     let differs = |why: String| Err(DrillError::Differs(why));
-    match lost(client, &copy, &acknowledged).await {
+    match lost(client, &replica, &acknowledged).await {
         Ok(0) => {}
         Ok(lost) => return differs(format!("acknowledged writes from before the backup are missing: {lost}")),
         Err(why) => return differs(why),
     }
-    let (original, restored) = (list(client, container, Some(at)).await?, list(client, &copy, None).await?);
+    let (original, restored) = (list(client, container, Some(at)).await?, list(client, &replica, None).await?);
     if original.len() != restored.len() {
         return differs(format!("its document count is {} instead of {}", restored.len(), original.len()));
     }

@@ -15,7 +15,7 @@ pub(crate) fn cluster() -> ClusterSnapshot {
         shard_copies: 3,
         ..NodeView::default()
     };
-    let copy = |n: u64, leader: u64| ReplicaView {
+    let replica = |n: u64, leader: u64| ReplicaView {
         node: format!("node{n}"),
         role: if n == leader { "leader" } else { "follower" }.into(),
         state: "healthy".into(),
@@ -24,7 +24,7 @@ pub(crate) fn cluster() -> ClusterSnapshot {
     let shard = |(id, leader): (u32, u64)| ShardView {
         id,
         leader: format!("node{leader}"),
-        replicas: (1..=3).map(|n| copy(n, leader)).collect(),
+        replicas: (1..=3).map(|n| replica(n, leader)).collect(),
         state: "ok".into(),
         ..ShardView::default()
     };

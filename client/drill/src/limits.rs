@@ -55,7 +55,7 @@ pub const END_MS_MAX: u64 = 10_000;
 /// are often set.
 pub const SERVICE_MS_MAX: u64 = 60_000;
 
-/// Free space that another node on the same disk needs, in percent of the documents of the one that is there: copies that
+/// Free space that another node on the same disk needs, in percent of the documents of the one that is there: replicas that
 /// arrive need more room for a while.
 pub const ROOM_PERCENT: u64 = 200;
 

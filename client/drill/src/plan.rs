@@ -159,7 +159,7 @@ fn data_nodes(cluster: &ClusterSnapshot) -> impl Iterator<Item = &NodeView> {
     members(cluster).filter(|node| node.data && node.shard_copies > 0)
 }
 
-/// The nodes that can lead shards, those with most copies first.
+/// The nodes that can lead shards, those with most replicas first.
 fn leaders_to_be(cluster: &ClusterSnapshot) -> Result<Vec<String>, String> {
     let mut nodes: Vec<&NodeView> = data_nodes(cluster).collect();
     nodes.sort_by_key(|node| std::cmp::Reverse(node.shard_copies));

@@ -54,9 +54,9 @@ pub struct Report {
     pub stale_reads: u64,
     /// Calls that failed in spite of the default retries.
     pub client_errors: u64,
-    /// Live copies of the shard that had the fewest.
+    /// Live replicas of the shard that had the fewest.
     pub fewest_copies: u64,
-    /// As many copies as each shard should have.
+    /// As many replicas as each shard should have.
     pub copies: u64,
     pub leader_changes: u64,
     /// What is not well, and the first stale reads and errors.
@@ -105,10 +105,10 @@ impl Report {
         line("writes", format!("{} acknowledged, {lost}", self.acknowledged_writes));
         line("reads", format!("{} linearizable, {} stale", self.strong_reads, self.stale_reads));
         line("errors", format!("{} after client retries", self.client_errors));
-        let (fewest, copies) = (self.fewest_copies, self.copies);
+        let (fewest, replicas) = (self.fewest_copies, self.copies);
         line(
             "shards",
-            format!("at least {fewest} of {copies} replicas available; leader changes: {}", self.leader_changes),
+            format!("at least {fewest} of {replicas} replicas available; leader changes: {}", self.leader_changes),
         );
         self.details.iter().for_each(|detail| line("observed", detail.clone()));
         self.left.iter().for_each(|left| line("to do", left.clone()));

@@ -15,17 +15,17 @@ fn of_node(node: &NodeView) -> Option<String> {
 }
 
 fn of_shard(shard: &ShardView, wanted: usize) -> Option<String> {
-    let (id, copies) = (shard.id, shard.replicas.iter().filter(votes).count());
+    let (id, replicas) = (shard.id, shard.replicas.iter().filter(votes).count());
     if !shard.inconsistency.is_empty() {
         return Some(format!("replicas of shard {id} differ"));
     }
-    if copies < wanted {
-        return Some(format!("shard {id} has {copies} of {wanted} replicas"));
+    if replicas < wanted {
+        return Some(format!("shard {id} has {replicas} of {wanted} replicas"));
     }
     (shard.state() != ShardStatus::Ok).then(|| format!("shard {id} is {}", shard.state))
 }
 
-/// Why the cluster is not well. `None`: all nodes are healthy, no copy is missing, and nothing moves.
+/// Why the cluster is not well. `None`: all nodes are healthy, no replica is missing, and nothing moves.
 #[must_use]
 pub fn trouble(cluster: &ClusterSnapshot) -> Option<String> {
     if !cluster.formed {

@@ -90,7 +90,7 @@ impl Stage<'_> {
         Ok(())
     }
 
-    /// Has the cluster move copies and leaderships until the nodes are even.
+    /// Has the cluster move replicas and leaderships until the nodes are even.
     pub(crate) async fn even_out(&self) -> Result<(), DrillError> {
         let look = RebalanceRequest { dry_run: true, ..RebalanceRequest::default() };
         loop {
@@ -99,14 +99,14 @@ impl Stage<'_> {
                 return Ok(());
             }
             if balance.state() != BalanceStatus::Running && !balance.steps.is_empty() {
-                // It is refused while a copy is missing. That ends, or the time limit of the drill does.
+                // It is refused while a replica is missing. That ends, or the time limit of the drill does.
                 drop(self.client.rebalance(RebalanceRequest::default()).await);
             }
             sleep(ms(REBALANCE_INTERVAL_MS)).await;
         }
     }
 
-    /// Takes a node out of the cluster, and waits until others have its copies.
+    /// Takes a node out of the cluster, and waits until others have its replicas.
     pub(crate) async fn remove(&self, name: &str) -> Result<(), DrillError> {
         loop {
             match self.client.remove_node(name).await {

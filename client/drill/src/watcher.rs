@@ -1,6 +1,6 @@
 //! Looks at the cluster all the time while a drill runs.
 //!
-//! The pure part is [`Observer`]: it counts changes of leaders and live copies, and notices nodes that the drill has not
+//! The pure part is [`Observer`]: it counts changes of leaders and live replicas, and notices nodes that the drill has not
 //! stopped.
 
 use crate::limits::{LOOK_MS_MAX, POLL_MS};
@@ -26,7 +26,7 @@ pub(crate) struct Observer {
     known: BTreeSet<String>,
     leaders: BTreeMap<u32, String>,
     pub(crate) leader_changes: u64,
-    /// Live copies of the shard that had the fewest.
+    /// Live replicas of the shard that had the fewest.
     pub(crate) fewest_copies: Option<usize>,
 }
 
@@ -41,9 +41,9 @@ impl Observer {
             let before = self.leaders.insert(shard.id, shard.leader.clone());
             self.leader_changes += u64::from(before.is_some_and(|before| before != shard.leader));
         }
-        // The controllers notice a loss only after a while. A copy that has just got its vote is unknown at first.
-        let stands = |copy: &&ReplicaView| {
-            copy.state() != ReplicaStatus::Down && !(self.is_broken && self.victims.contains(&copy.node))
+        // The controllers notice a loss only after a while. A replica that has just got its vote is unknown at first.
+        let stands = |replica: &&ReplicaView| {
+            replica.state() != ReplicaStatus::Down && !(self.is_broken && self.victims.contains(&replica.node))
         };
         let live = |shard: &ShardView| shard.replicas.iter().filter(votes).filter(stands).count();
         let fewest = cluster.shards.iter().map(live).min();
@@ -136,7 +136,7 @@ mod tests {
     use phoenixmldb_client::admin_v1::NodeView;
 
     #[test]
-    fn copies_on_stopped_nodes_are_dead_before_the_cluster_notices() {
+    fn replicas_on_stopped_nodes_are_dead_before_the_cluster_notices() {
         let mut observer = Observer::new(&["node2".to_owned()]);
         assert_eq!(observer.see(&cluster()), None);
         assert_eq!((observer.fewest_copies, observer.leader_changes), (Some(3), 0));

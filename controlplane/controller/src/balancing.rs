@@ -1,12 +1,12 @@
-//! Decides when copies and preferred leaders move to even out the nodes, and says why. Pure: `copies.rs` asks for the next
+//! Decides when replicas and preferred leaders move to even out the nodes, and says why. Pure: `replicas.rs` asks for the next
 //! command, after everything that is more urgent.
 //!
 //! ```text
-//!  too uneven, or asked for ─► running ─► copies move, a few at a time ─► preferred leaders change ─► automatic
+//!  too uneven, or asked for ─► running ─► replicas move, a few at a time ─► preferred leaders change ─► automatic
 //!                                            └─► a move that fails is turned back; after three times others go on without it
 //! ```
 //!
-//! Nothing begins while a group lacks a leader or a copy, or a node is being removed. `status`, `rebalance --dry-run` and
+//! Nothing begins while a group lacks a leader or a replica, or a node is being removed. `status`, `rebalance --dry-run` and
 //! `--explain` show what this file decides.
 
 use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
@@ -16,8 +16,8 @@ use crate::limits::{MOVE_BYTES_PER_MS_MIN, MOVE_MS_MIN, MOVE_SILENT_MS_MAX, OPER
 use crate::move_slots::MoveSlots;
 use crate::problems::{size, subject};
 use phoenixmldb_placement::{
-    CopyMove, Imbalance, PlacedShard, PlacementNode, Reason, Relief, Requests, Rules, even_leaders, imbalance,
-    rebalance, relieve, spread_clock,
+    Imbalance, PlacedShard, PlacementNode, Reason, Relief, ReplicaMove, Requests, Rules, even_leaders, imbalance,
+    rebalance, relieve, spread_oracle,
 };
 use phoenixmldb_proto::admin::{BalanceStep, BalanceView};
 use phoenixmldb_proto::states::BalanceStatus;
@@ -53,7 +53,7 @@ pub(crate) struct Balancer<'a> {
     pub(crate) now_ms: u64,
 }
 
-/// What the planner has to know of all shards. Copies that move count where they will be.
+/// What the planner has to know of all shards. Replicas that move count where they will be.
 #[derive(Clone)]
 struct Shards {
     replicas: Vec<Vec<Replica>>,
@@ -73,7 +73,7 @@ impl Shards {
         self.replicas.iter().map(|replicas| &replicas[..]).collect()
     }
 
-    fn carry_out(&mut self, CopyMove { shard, from, to, .. }: &CopyMove) {
+    fn carry_out(&mut self, ReplicaMove { shard, from, to, .. }: &ReplicaMove) {
         self.replicas[*shard].iter_mut().filter(|copy| *copy == from).for_each(|copy| *copy = to.clone());
         self.capacity.take(&to.node, self.bytes[*shard]);
     }
@@ -84,7 +84,7 @@ impl Balancer<'_> {
         self.heartbeats.health(node, self.now)
     }
 
-    /// Nodes that can take copies and leaderships.
+    /// Nodes that can take replicas and leaderships.
     fn nodes(&self) -> Vec<PlacementNode> {
         let in_service = self.state.staying().filter(|node| !self.state.is_in_maintenance(&node.name));
         let healthy = in_service.filter(|node| self.health(&node.name) == Health::Healthy);
@@ -121,24 +121,24 @@ impl Balancer<'_> {
         let wanted = (state.settings.replication_factor as usize).min(state.staying().count());
         state.shards.groups().find_map(|(group, _)| {
             let name = subject(group);
-            if let Some(copy) = state.voters(group).find(|copy| self.health(&copy.node) != Health::Healthy) {
-                return Some(format!("{} is not responding", copy.node));
+            if let Some(replica) = state.voters(group).find(|replica| self.health(&replica.node) != Health::Healthy) {
+                return Some(format!("{} is not responding", replica.node));
             }
             let Some((_, report)) = self.heartbeats.leader(group, self.now) else {
                 return Some(format!("{name} has no leader"));
             };
-            let copies = state.voters(group).count();
-            if group.as_shard().is_some() && copies < wanted {
-                return Some(format!("{name} has {copies} of {wanted} replicas"));
+            let replicas = state.voters(group).count();
+            if group.as_shard().is_some() && replicas < wanted {
+                return Some(format!("{name} has {replicas} of {wanted} replicas"));
             }
-            let lacks_votes = report.joint || state.voters(group).any(|copy| !has_vote(report, copy.raft_id));
+            let lacks_votes = report.joint || state.voters(group).any(|replica| !has_vote(report, replica.raft_id));
             (lacks_votes && !state.moves.contains_key(&group))
                 .then(|| format!("a new replica of {name} is catching up"))
         })
     }
 
     /// The next moves. Those that are stuck or lack disk space are left out, unless `all` are wanted.
-    fn moves(&self, shards: &Shards, all: bool, most: usize) -> Vec<CopyMove> {
+    fn moves(&self, shards: &Shards, all: bool, most: usize) -> Vec<ReplicaMove> {
         let group = |shard: usize| GroupId::shard(self.state.shards.shards[shard].id);
         let rules = Rules {
             clock: &self.state.shards.clock,
@@ -150,19 +150,19 @@ impl Balancer<'_> {
         rebalance(&self.nodes(), &shards.placed(), &rules, most)
     }
 
-    /// The moves that can begin together: one for each shard, because a group moves one copy at a time.
-    fn moves_to_begin(&self, shards: &Shards, mut slots: MoveSlots) -> Vec<CopyMove> {
+    /// The moves that can begin together: one for each shard, because a group moves one replica at a time.
+    fn moves_to_begin(&self, shards: &Shards, mut slots: MoveSlots) -> Vec<ReplicaMove> {
         let (mut ahead, mut found) = (shards.clone(), Vec::new());
         loop {
             let mut moving = BTreeSet::new();
             let next = self.moves(&ahead, false, slots.free).into_iter();
             let mut capacity = ahead.capacity.clone();
-            let can_begin = |one: &CopyMove| {
+            let can_begin = |one: &ReplicaMove| {
                 moving.insert(one.shard)
                     && capacity.take(&one.to.node, shards.bytes[one.shard])
                     && slots.take(Some(&one.from.node), &one.to.node)
             };
-            let next: Vec<CopyMove> = next.take_while(can_begin).collect();
+            let next: Vec<ReplicaMove> = next.take_while(can_begin).collect();
             if next.is_empty() {
                 return found;
             }
@@ -230,7 +230,7 @@ impl Balancer<'_> {
     fn unevenness(&self, shards: &Shards) -> Imbalance {
         let Imbalance { copies, leaders, bytes } = imbalance(&self.nodes(), &shards.placed());
         let next = self.moves(shards, true, 1).into_iter().next().map(|next| next.reason);
-        let (can_copies, can_bytes) = match next {
+        let (can_replicas, can_bytes) = match next {
             Some(Reason::Zones | Reason::Copies { .. }) => (true, true),
             Some(Reason::Bytes { .. }) => (false, true),
             None => (false, false),
@@ -238,7 +238,7 @@ impl Balancer<'_> {
         let can_leaders = !self.even_leaders(&shards.refs(), &|_| false).is_empty();
         let only_if = |can: bool, part: f64| if can { part } else { 0.0 };
         Imbalance {
-            copies: only_if(can_copies, copies),
+            copies: only_if(can_replicas, copies),
             leaders: only_if(can_leaders, leaders),
             bytes: only_if(can_bytes, bytes),
         }
@@ -248,7 +248,7 @@ impl Balancer<'_> {
     fn cause(&self, shards: &Shards) -> Option<String> {
         let (uneven, threshold) = (self.unevenness(shards), self.state.settings.rebalance_threshold);
         let next = self.moves(shards, false, 1).into_iter().next();
-        let is_due = |next: &CopyMove| next.reason == Reason::Zones || uneven.copies.max(uneven.bytes) > threshold;
+        let is_due = |next: &ReplicaMove| next.reason == Reason::Zones || uneven.copies.max(uneven.bytes) > threshold;
         if let Some(next) = next.filter(is_due) {
             return Some(why(next.reason));
         }
@@ -263,7 +263,7 @@ impl Balancer<'_> {
         let state = self.state;
         let is_out = |name: &NodeName| state.nodes[name].draining || state.is_in_maintenance(name);
         let mut replicas = state.shards.groups().flat_map(|(_, replicas)| replicas);
-        if state.nodes.keys().any(is_out) || replicas.any(|copy| self.health(&copy.node) == Health::Down) {
+        if state.nodes.keys().any(is_out) || replicas.any(|replica| self.health(&replica.node) == Health::Down) {
             return false;
         }
         let shards = self.shards();
@@ -316,12 +316,12 @@ impl Balancer<'_> {
             let is_ready = leaders.iter().all(can_lead);
             return is_ready.then_some(Command::Arrange { shards: leaders, clock: Vec::new(), now_ms });
         }
-        if let Some((from, to)) = spread_clock(&self.nodes(), &shards.refs(), &self.state.shards.clock)
+        if let Some((from, to)) = spread_oracle(&self.nodes(), &shards.refs(), &self.state.shards.clock)
             && !is_full(self.heartbeats, &to.node)
         {
-            let others = self.state.shards.clock.iter().filter(|copy| **copy != from).cloned();
+            let others = self.state.shards.clock.iter().filter(|replica| **replica != from).cloned();
             let replicas = others.chain([to, from.clone()]).collect();
-            let moves = vec![Relocation { group: GroupId::CLOCK, from, replicas }];
+            let moves = vec![Relocation { group: GroupId::ORACLE, from, replicas }];
             return Some(Command::BeginMoves { moves, reason, now_ms });
         }
         // It has ended only when each leadership is where it should be.
@@ -331,19 +331,19 @@ impl Balancer<'_> {
         set(Balancing::Automatic, "rebalancing ends".to_owned())
     }
 
-    /// The plan for each move, as the control group takes it. If the preferred leader goes, the copy takes its place whose
+    /// The plan for each move, as the control group takes it. If the preferred leader goes, the replica takes its place whose
     /// node leads the fewest shards.
-    fn relocations(&self, shards: &Shards, moves: &[CopyMove]) -> Vec<Relocation> {
+    fn relocations(&self, shards: &Shards, moves: &[ReplicaMove]) -> Vec<Relocation> {
         let mut leads: BTreeMap<NodeName, usize> = BTreeMap::new();
         for leader in shards.replicas.iter().filter_map(|replicas| replicas.first()) {
             *leads.entry(leader.node.clone()).or_default() += 1;
         }
-        let mut relocation = |CopyMove { shard, from, to, .. }: &CopyMove| {
+        let mut relocation = |ReplicaMove { shard, from, to, .. }: &ReplicaMove| {
             let before = &shards.replicas[*shard];
-            let mut replicas: Vec<Replica> = before.iter().filter(|copy| *copy != from).cloned().collect();
+            let mut replicas: Vec<Replica> = before.iter().filter(|replica| *replica != from).cloned().collect();
             replicas.push(to.clone());
             if before.first() == Some(from) {
-                let led = |copy: &Replica| leads.get(&copy.node).copied().unwrap_or(0);
+                let led = |replica: &Replica| leads.get(&replica.node).copied().unwrap_or(0);
                 // Stable: the others keep their order.
                 replicas.sort_by_key(led);
                 *leads.entry(replicas[0].node.clone()).or_default() += 1;
@@ -354,7 +354,7 @@ impl Balancer<'_> {
         moves.iter().map(&mut relocation).collect()
     }
 
-    /// Moves that only even out nodes, and whose new copy will not have a vote soon. The old copy is still there.
+    /// Moves that only even out nodes, and whose new replica will not have a vote soon. The old replica is still there.
     pub(crate) fn failed_moves(&self) -> Vec<FailedMove> {
         let failed = |(group, Move { from, to, since_ms }): (&GroupId, &Move)| {
             let (to, (_, report)) = (to.as_ref()?, self.heartbeats.leader(*group, self.now)?);
@@ -376,7 +376,8 @@ impl Balancer<'_> {
             } else {
                 return None;
             };
-            let others = self.state.shards.copies(*group).iter().filter(|copy| *copy != from && *copy != to);
+            let others =
+                self.state.shards.replicas_of(*group).iter().filter(|replica| *replica != from && *replica != to);
             let replicas = others.chain([from, to]).cloned().collect();
             Some(FailedMove {
                 to: to.node.clone(),
@@ -445,20 +446,20 @@ impl Balancer<'_> {
         Balance { view, standstill }
     }
 
-    /// The copies of each shard, that of its present leader first. After a failure or a move that can be another one than the
+    /// The replicas of each shard, that of its present leader first. After a failure or a move that can be another one than the
     /// preferred leader for a while.
     fn leading(&self, shards: &Shards) -> Vec<Vec<Replica>> {
         let leads = |(at, replicas): (usize, &Vec<Replica>)| {
             let group = GroupId::shard(self.state.shards.shards[at].id);
             let leader = self.heartbeats.leader(group, self.now).map(|(leader, _)| leader);
             let mut replicas = replicas.clone();
-            replicas.sort_by_key(|copy| Some(&copy.node) != leader);
+            replicas.sort_by_key(|replica| Some(&replica.node) != leader);
             replicas
         };
         shards.replicas.iter().enumerate().map(leads).collect()
     }
 
-    /// Whether the nodes lead equally many shards at this moment, as far as the copies allow.
+    /// Whether the nodes lead equally many shards at this moment, as far as the replicas allow.
     fn leads_evenly(&self, shards: &Shards) -> bool {
         let led = self.leading(shards);
         let refs: Vec<&[Replica]> = led.iter().map(|replicas| &replicas[..]).collect();
@@ -482,7 +483,7 @@ impl Balancer<'_> {
         (Standstill::LeadersReturning, crate::pins::LEADERS_RETURNING.to_owned())
     }
 
-    fn copy_step(&self, one: &CopyMove, shards: &Shards) -> BalanceStep {
+    fn copy_step(&self, one: &ReplicaMove, shards: &Shards) -> BalanceStep {
         BalanceStep {
             shard: self.state.shards.shards[one.shard].id.0,
             kind: "copy".to_owned(),
@@ -494,7 +495,7 @@ impl Balancer<'_> {
     }
 
     fn leader_step(&self, shard: usize, before: &[Replica], after: &[Replica], why: &str) -> BalanceStep {
-        let name = |replicas: &[Replica]| replicas.first().map(|copy| copy.node.to_string()).unwrap_or_default();
+        let name = |replicas: &[Replica]| replicas.first().map(|replica| replica.node.to_string()).unwrap_or_default();
         BalanceStep {
             shard: self.state.shards.shards[shard].id.0,
             kind: "leader".to_owned(),

@@ -14,7 +14,7 @@ struct Cluster {
     heartbeats: Heartbeats,
     failed: FailedMoves,
     now: Duration,
-    /// Nodes on which no copy ever gets a vote.
+    /// Nodes on which no replica ever gets a vote.
     broken: Vec<u64>,
     /// Nodes that send no heartbeats.
     silent: Vec<u64>,
@@ -24,13 +24,13 @@ struct Cluster {
     fourth_free_bytes: Option<u64>,
     /// Groups that get a thousand requests a second. The others get none.
     busy: Vec<GroupId>,
-    /// The most copies that moved at a time, and the fewest votes that a shard had.
+    /// The most replicas that moved at a time, and the fewest votes that a shard had.
     most_moving: usize,
     fewest_votes: usize,
 }
 
-fn number(copy: &Replica) -> u64 {
-    copy.raft_id.0
+fn number(replica: &Replica) -> u64 {
+    replica.raft_id.0
 }
 
 impl Cluster {
@@ -56,7 +56,7 @@ impl Cluster {
         (1..=3).for_each(|n| cluster.join(n));
         let nodes: Vec<PlacementNode> = cluster.state.data_nodes().map(PlacementNode::from).collect();
         let shards = phoenixmldb_placement::place(16, 3, &nodes).unwrap();
-        let clock = phoenixmldb_placement::clock_voters(3, &nodes, &shards);
+        let clock = phoenixmldb_placement::oracle_voters(3, &nodes, &shards);
         cluster.apply(&Command::Place { shards, clock, now_ms: WALL_MS });
         cluster.beat();
         cluster
@@ -75,21 +75,21 @@ impl Cluster {
         assert!(!matches!(outcome, Outcome::Refused(_)), "{command:?}: {outcome:?}");
     }
 
-    /// Every node sends a heartbeat. The preferred copy leads each group, and all its copies vote that can.
+    /// Every node sends a heartbeat. The preferred replica leads each group, and all its replicas vote that can.
     fn beat(&mut self) {
         self.now += Duration::from_millis(500);
         let (mut groups, state): (BTreeMap<NodeName, BTreeMap<u32, GroupReport>>, _) = (BTreeMap::new(), &self.state);
         for (group, _) in state.shards.groups() {
-            let is_broken = |copy: &&Replica| self.broken.contains(&number(copy));
+            let is_broken = |replica: &&Replica| self.broken.contains(&number(replica));
             let old = state.moves.get(&group).map(|known| &known.from);
-            let cannot = state.voters(group).any(|copy| is_broken(&copy));
-            let voters: Vec<u64> = state.voters(group).filter(|copy| !is_broken(copy)).map(number).collect();
-            // The old copy votes until the new one does.
+            let cannot = state.voters(group).any(|replica| is_broken(&replica));
+            let voters: Vec<u64> = state.voters(group).filter(|replica| !is_broken(replica)).map(number).collect();
+            // The old replica votes until the new one does.
             let voters = voters.into_iter().chain(old.filter(|_| cannot).map(number)).collect::<Vec<_>>();
             if group.as_shard().is_some() {
                 self.fewest_votes = self.fewest_votes.min(voters.len());
             }
-            let leader = state.voters(group).find(|copy| voters.contains(&number(copy))).unwrap();
+            let leader = state.voters(group).find(|replica| voters.contains(&number(replica))).unwrap();
             let (role, retained_bytes) = ("leader".to_owned(), self.bytes);
             let requests_per_s = if self.busy.contains(&group) { 1_000.0 } else { 0.0 };
             let report = GroupReport {
@@ -110,7 +110,7 @@ impl Cluster {
                 let mut load = NodeLoad::default();
                 if let Some(free_bytes) = self.fourth_free_bytes.filter(|_| record.node.raft_id.0 == 4) {
                     load.disk_total_bytes = 1 << 30;
-                    load.disk_used_bytes = (1 << 30) - free_bytes + self.bytes * state.copies_on(name) as u64;
+                    load.disk_used_bytes = (1 << 30) - free_bytes + self.bytes * state.replicas_on(name) as u64;
                     load.disk_free_bytes = load.disk_total_bytes.saturating_sub(load.disk_used_bytes);
                     load.read_only = crate::disk_space::is_disk_full(&load, false);
                 }
@@ -124,9 +124,9 @@ impl Cluster {
     /// What the control leader does twice a second. Returns whether it did anything.
     fn step(&mut self) -> bool {
         self.beat();
-        let steps = crate::copies::steps(&self.state, &self.heartbeats, &self.failed, self.now, self.now_ms());
+        let steps = crate::replicas::steps(&self.state, &self.heartbeats, &self.failed, self.now, self.now_ms());
         for change in &steps.changes {
-            if let Some(from) = change.old_copy.clone() {
+            if let Some(from) = change.old_replica.clone() {
                 self.apply(&Command::EndMove { group: change.group, from, now_ms: self.now_ms() });
             }
         }
@@ -158,14 +158,14 @@ impl Cluster {
         self.balance().view
     }
 
-    /// Copies and preferred leaderships of each node.
+    /// Replicas and preferred leaderships of each node.
     fn load(&self) -> Vec<(usize, usize)> {
         let shards = &self.state.shards.shards;
-        let copies = |name: &NodeName| {
-            shards.iter().filter(|shard| shard.replicas.iter().any(|copy| copy.node == *name)).count()
+        let replicas = |name: &NodeName| {
+            shards.iter().filter(|shard| shard.replicas.iter().any(|replica| replica.node == *name)).count()
         };
         let leads = |name: &NodeName| shards.iter().filter(|shard| shard.replicas[0].node == *name).count();
-        self.state.nodes.keys().map(|name| (copies(name), leads(name))).collect()
+        self.state.nodes.keys().map(|name| (replicas(name), leads(name))).collect()
     }
 
     fn events(&self) -> Vec<&str> {
@@ -223,7 +223,7 @@ fn a_pause_lasts_until_somebody_ends_it() {
 }
 
 #[test]
-fn nothing_begins_while_a_copy_is_missing() {
+fn nothing_begins_while_a_replica_is_missing() {
     let mut cluster = Cluster::new(0.1);
     cluster.join(4);
     cluster.silent = vec![2];
@@ -245,7 +245,7 @@ fn a_move_that_fails_three_times_is_stuck_and_others_go_on() {
     cluster.broken = vec![4];
     cluster.settle();
     assert_eq!(cluster.load()[3], (0, 0));
-    assert!(cluster.load().iter().all(|(copies, _)| *copies <= 12), "{:?}", cluster.load());
+    assert!(cluster.load().iter().all(|(replicas, _)| *replicas <= 12), "{:?}", cluster.load());
     assert_eq!(cluster.fewest_votes, 3);
     let view = cluster.view();
     assert!(
@@ -259,7 +259,7 @@ fn a_move_that_fails_three_times_is_stuck_and_others_go_on() {
     cluster.broken.clear();
     cluster.failed.forget();
     cluster.settle();
-    assert!(cluster.load().iter().all(|(copies, _)| (9..=10).contains(copies)), "{:?}", cluster.load());
+    assert!(cluster.load().iter().all(|(replicas, _)| (9..=10).contains(replicas)), "{:?}", cluster.load());
 }
 
 #[test]
@@ -270,8 +270,8 @@ fn leaders_that_an_operator_has_chosen_stay_for_a_while() {
     let pin = Command::PinLeaders { shards: shards.clone(), until_ms, text: String::new(), now_ms };
     cluster.apply(&pin);
     let first = |shard: &ShardId| {
-        let mut replicas = cluster.state.shards.copies(GroupId::shard(*shard)).to_vec();
-        replicas.sort_by_key(|copy| copy.node != name(2));
+        let mut replicas = cluster.state.shards.replicas_of(GroupId::shard(*shard)).to_vec();
+        replicas.sort_by_key(|replica| replica.node != name(2));
         Arrangement { shard: *shard, replicas }
     };
     let arranged = shards.iter().map(first).collect();
@@ -292,7 +292,7 @@ fn leaderships_leave_a_node_that_stays_busier_than_the_others() {
     let of_node1 = cluster.state.shards.shards.iter().filter(|shard| number(&shard.replicas[0]) == 1);
     cluster.busy = of_node1.take(3).map(|shard| GroupId::shard(shard.id)).collect();
     let leaders = |cluster: &Cluster| -> BTreeSet<u64> {
-        cluster.busy.iter().map(|group| number(&cluster.state.shards.copies(*group)[0])).collect()
+        cluster.busy.iter().map(|group| number(&cluster.state.shards.replicas_of(*group)[0])).collect()
     };
     assert!(!(0..6).any(|_| cluster.step()), "three seconds are a burst");
     (0..1_200).for_each(|_| cluster.beat());

@@ -46,8 +46,8 @@ impl Capacity {
         let mut capacity = Self(state.nodes.keys().filter_map(spare).collect());
         for (group, _) in state.shards.groups() {
             let Some((_, report)) = heartbeats.leader(group, now) else { continue };
-            for copy in state.voters(group).filter(|copy| !has_vote(report, copy.raft_id)) {
-                capacity.take(&copy.node, report.retained_bytes);
+            for replica in state.voters(group).filter(|replica| !has_vote(report, replica.raft_id)) {
+                capacity.take(&replica.node, report.retained_bytes);
             }
         }
         capacity

@@ -59,9 +59,9 @@ pub fn snapshot(
     let shards: Vec<ShardView> = state.shards.shards.iter().map(|shard| shard_view(&known, shard)).collect();
     let (cluster_id, incarnation) = state.identity.clone().map(|(id, life)| (id.to_string(), life)).unwrap_or_default();
     let leader = control.leader.as_ref().map(|peer| peer.name.clone()).unwrap_or_default();
-    let clock_leader = heartbeats.leader(GroupId::CLOCK, viewpoint.now).map(|(name, _)| name.clone());
+    let oracle_leader = heartbeats.leader(GroupId::ORACLE, viewpoint.now).map(|(name, _)| name.clone());
     let mut clock: Vec<_> = state.shards.clock.iter().map(|replica| replica.node.clone()).collect();
-    clock.sort_by_key(|name| Some(name) != clock_leader.as_ref());
+    clock.sort_by_key(|name| Some(name) != oracle_leader.as_ref());
     let nodes = node_views(&known, control, viewpoint, &shards);
     let mut counted: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
     for shard in &state.shards.shards {
@@ -72,16 +72,16 @@ pub fn snapshot(
         }
     }
     let mut warnings = Vec::new();
-    let copies = state.settings.replication_factor as usize;
-    let short = state.shards.shards.iter().filter(|shard| shard.replicas.len() < copies).count();
+    let replicas = state.settings.replication_factor as usize;
+    let short = state.shards.shards.iter().filter(|shard| shard.replicas.len() < replicas).count();
     let is_standalone = state.nodes.keys().map(|name| name.as_str()).eq([STANDALONE_NODE]);
     if short > 0 && !is_standalone {
         let placed = state.shards.shards.iter().map(|shard| shard.replicas.len()).min().unwrap_or(0);
         warnings.push(format!(
-            "{short} {} {placed} of {copies} replicas: add {} more data node{}",
+            "{short} {} {placed} of {replicas} replicas: add {} more data node{}",
             if short == 1 { "shard has" } else { "shards have" },
-            copies - placed,
-            if copies - placed == 1 { "" } else { "s" }
+            replicas - placed,
+            if replicas - placed == 1 { "" } else { "s" }
         ));
     }
     for name in state.nodes.keys() {
@@ -153,7 +153,7 @@ pub(crate) fn note_leader_changes(cluster: &mut ClusterSnapshot) {
     }
 }
 
-/// Copies of shards that move. Without a known leader of the shard, the move counts as just begun.
+/// Replicas of shards that move. Without a known leader of the shard, the move counts as just begun.
 fn move_views(state: &ClusterState, heartbeats: &Heartbeats, now: Duration) -> Vec<MoveView> {
     let view = |(group, one): (&GroupId, &Move)| {
         let (shard, to) = (group.as_shard()?, one.to.as_ref()?);
@@ -264,7 +264,7 @@ fn shard_view(known: &Observations<'_>, shard: &Shard) -> ShardView {
                 role: match (leads, has_vote) {
                     (true, _) => ReplicaRole::Leader,
                     (false, true) => ReplicaRole::Follower,
-                    // The copy is still catching up.
+                    // The replica is still catching up.
                     (false, false) => ReplicaRole::Learner,
                 }
                 .to_string(),
@@ -311,10 +311,10 @@ fn shard_view(known: &Observations<'_>, shard: &Shard) -> ShardView {
 
 /// What keeps a node in the cluster that is being removed.
 fn left_on(state: &ClusterState, record: &NodeRecord) -> String {
-    match state.copies_on(&record.node.name) {
+    match state.replicas_on(&record.node.name) {
         0 if record.node.controller => "still a voter in the control group".to_owned(),
         1 => "1 replica left".to_owned(),
-        copies => format!("{copies} replicas left"),
+        replicas => format!("{replicas} replicas left"),
     }
 }
 
@@ -351,9 +351,9 @@ fn node_views(
         let node = &record.node;
         let name = node.name.to_string();
         let heartbeat = heartbeats.get(&node.name);
-        let copies = || replicas_of.get(name.as_str()).into_iter().flatten();
-        let lag_entries = copies().map(|replica| replica.lag_entries).max().unwrap_or(0);
-        let lag_ms = copies().map(|replica| replica.lag_ms).max().unwrap_or(0);
+        let replicas = || replicas_of.get(name.as_str()).into_iter().flatten();
+        let lag_entries = replicas().map(|replica| replica.lag_entries).max().unwrap_or(0);
+        let lag_ms = replicas().map(|replica| replica.lag_ms).max().unwrap_or(0);
         let disk_full = heartbeat.and_then(|heartbeat| full(&heartbeat.load));
         let is_read_only = disk_full.is_some();
         let health = match heartbeats.health(&node.name, viewpoint.now) {
@@ -361,15 +361,15 @@ fn node_views(
             Health::Joining if record.state != NodeState::Joining => Health::Suspect,
             health => health,
         };
-        let (behind_ms, copies_behind) = known.behind_ms(&node.name);
-        let has_lagging_replica = copies().any(|replica| replica.state() == ReplicaStatus::Lagging);
+        let (behind_ms, replicas_behind) = known.behind_ms(&node.name);
+        let has_lagging_replica = replicas().any(|replica| replica.state() == ReplicaStatus::Lagging);
         let lagging =
             health == Health::Healthy && (lag_entries > LAGGING_ENTRIES || behind_ms > 0 || has_lagging_replica);
         let silent_ms = heartbeats.silent_ms(&node.name, viewpoint.now);
         let voter = control.agreed_voters.contains(&node.raft_id.0);
         let leads = control.leader.as_ref().is_some_and(|peer| peer.raft_id == node.raft_id.0);
         let is_maintained = record.maintenance_since_ms.is_some();
-        let shard_leaders = copies().filter(|replica| replica.role() == ReplicaRole::Leader).count();
+        let shard_leaders = replicas().filter(|replica| replica.role() == ReplicaRole::Leader).count();
         let reason = match health {
             Health::Joining => "not started".to_owned(),
             Health::Down if record.draining => left_on(state, record),
@@ -379,8 +379,8 @@ fn node_views(
             Health::Healthy if is_maintained && shard_leaders > 0 => format!("still leads {shard_leaders} shards"),
             Health::Healthy if is_read_only => disk_full.unwrap_or_default(),
             Health::Healthy if behind_ms > 0 => {
-                let copies = if copies_behind == 1 { "replica" } else { "replicas" };
-                format!("{copies_behind} {copies} behind for {} s", behind_ms / 1000)
+                let replicas = if replicas_behind == 1 { "replica" } else { "replicas" };
+                format!("{replicas_behind} {replicas} behind for {} s", behind_ms / 1000)
             }
             Health::Healthy if lagging && lag_entries == 0 => "applying its log".to_owned(),
             Health::Healthy if lagging && lag_ms > 0 => format!("{lag_entries} entries behind, {lag_ms} ms"),
@@ -426,10 +426,10 @@ fn node_views(
             version: record.version.clone(),
             uptime_s: heartbeat.map_or(0, |heartbeat| heartbeat.uptime_s),
             shard_leaders: u32::try_from(shard_leaders).unwrap_or(0),
-            shard_copies: u32::try_from(copies().count()).unwrap_or(0),
+            shard_copies: u32::try_from(replicas().count()).unwrap_or(0),
             lag_entries,
             lag_ms,
-            lag_unknown: copies().any(|replica| replica.lag_unknown),
+            lag_unknown: replicas().any(|replica| replica.lag_unknown),
             load: heartbeat.map(|heartbeat| heartbeat.load),
             round_trips: heartbeat
                 .iter()

@@ -2,9 +2,9 @@
 //!
 //! ```text
 //!  a node joins, and there are fewer than three votes ─┐
-//!  a voter is lost or being removed ───────────────────┴─► SetControllers: the node opens its copy of the group
+//!  a voter is lost or being removed ───────────────────┴─► SetControllers: the node opens its replica of the group
 //!                                                             └─► the group gives it a vote, and takes that of the other node
-//!                                                                   └─► SetControllers: the other node deletes its copy
+//!                                                                   └─► SetControllers: the other node deletes its replica
 //! ```
 
 use crate::controller::Controller;

@@ -92,7 +92,7 @@ impl Controller {
         groups.shut_out(&state.borrow().shards.abandoned);
         let others = membership.voters.iter().any(|voter| voter.name != *own)
             || state.borrow().nodes.values().any(|known| known.node.controller && known.node.name != *own);
-        let group = groups.open_copy(GroupId::CONTROL, Box::new(machine), others).await?;
+        let group = groups.open_replica(GroupId::CONTROL, Box::new(machine), others).await?;
         if membership.founder {
             let peer = |member: &Member| {
                 let (raft_id, name) = (member.raft_id.0, member.name.to_string());
@@ -276,7 +276,7 @@ impl Controller {
         self.absentees.lock().record(node, answer);
     }
 
-    /// Records the results of comparing copies, except for what is known. Error: this node does not lead the control
+    /// Records the results of comparing replicas, except for what is known. Error: this node does not lead the control
     /// group.
     #[boxed]
     pub async fn record_check(&self, findings: Vec<Finding>) -> Result<(), PublicError> {

@@ -19,7 +19,7 @@ impl Controller {
         let state = self.state.borrow().clone();
         let loss = self.observe(&state, |known| known.plan_loss(accepted))?;
         let left = |&shard: &ShardId| {
-            let replicas = state.shards.copies(GroupId::shard(shard));
+            let replicas = state.shards.replicas_of(GroupId::shard(shard));
             let restart = loss.restarts.iter().find(|restart| restart.shard == shard);
             let replica = restart.map_or(replicas, |restart| &restart.replicas).first()?;
             Some(ShardLeft {

@@ -33,7 +33,7 @@ impl MoveFailure {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FailedMoves(BTreeMap<(NodeName, GroupId), Failures>);
 
-/// Why a group could not get a copy on a node, and when.
+/// Why a group could not get a replica on a node, and when.
 #[derive(Clone, Debug)]
 struct Failures {
     reason: MoveFailure,
@@ -55,7 +55,7 @@ impl FailedMoves {
         self.0.clear();
     }
 
-    /// Whether a group is not to get a copy on a node: that has failed too often, or moves of other groups to this node
+    /// Whether a group is not to get a replica on a node: that has failed too often, or moves of other groups to this node
     /// have. A node that was away for a while lets several moves fail at once, which counts once.
     pub(crate) fn is_stuck(&self, group: GroupId, to: &NodeName) -> bool {
         let is_often = |times: usize| times >= FAILED_MOVES_MAX;
@@ -70,7 +70,7 @@ impl FailedMoves {
         all.filter(|(to, group, _)| self.is_stuck(*group, to))
     }
 
-    /// The moves that are not tried any more, for operators: one problem for each node that gets no copies.
+    /// The moves that are not tried any more, for operators: one problem for each node that gets no replicas.
     pub(crate) fn problems(&self) -> Vec<Problem> {
         let mut found: BTreeMap<&NodeName, (Vec<String>, String)> = BTreeMap::new();
         for (to, group, reason) in self.stuck() {

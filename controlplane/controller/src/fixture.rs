@@ -1,4 +1,4 @@
-//! A cluster for tests: three nodes with both roles and with copies of both shards. One node leads all groups.
+//! A cluster for tests: three nodes with both roles and with replicas of both shards. One node leads all groups.
 
 use crate::heartbeats::{Heartbeat, Heartbeats};
 use phoenixmldb_proto::admin::NodeLoad;
@@ -44,8 +44,8 @@ pub(crate) fn cluster() -> ClusterState {
         let (state_now, reason) = (NodeState::Healthy, String::new());
         apply(&mut state, &Command::NodeStateChanged { node: name(n), state: state_now, reason, now_ms: WALL_MS });
     }
-    let copies: Vec<Replica> = (1..=3).map(|n| Replica { node: name(n), raft_id: RaftId(n) }).collect();
-    apply(&mut state, &Command::Place { shards: vec![copies.clone(); 2], clock: copies, now_ms: WALL_MS });
+    let replicas: Vec<Replica> = (1..=3).map(|n| Replica { node: name(n), raft_id: RaftId(n) }).collect();
+    apply(&mut state, &Command::Place { shards: vec![replicas.clone(); 2], clock: replicas, now_ms: WALL_MS });
     state
 }
 
@@ -129,7 +129,7 @@ impl Beat {
             resolved_timestamp: Timestamp::from_ms(self.resolved_ms).0,
             ..GroupReport::default()
         };
-        let groups = [GroupId::CLOCK, SHARD, GroupId(17)].map(|group| (group.0, report(group)));
+        let groups = [GroupId::ORACLE, SHARD, GroupId(17)].map(|group| (group.0, report(group)));
         let corruption = if self.is_corrupt { "checksum mismatch" } else { "" }.to_owned();
         let repaired = if self.was_repaired { "checksum mismatch" } else { "" }.to_owned();
         let scrubbed = Heartbeat { corruption, is_repairing: self.is_repairing, repaired, ..current_heartbeat() };

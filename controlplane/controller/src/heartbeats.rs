@@ -72,7 +72,7 @@ pub struct Heartbeat {
     pub incidents: Vec<Incident>,
     /// The backups that have lately reported to the node.
     pub backups: Vec<BackupReport>,
-    /// The node's copies, by group.
+    /// The node's replicas, by group.
     pub groups: BTreeMap<u32, GroupReport>,
 }
 
@@ -122,13 +122,13 @@ impl Heartbeat {
         }
         let is_ours = |group: GroupId| match group.as_shard() {
             Some(shard) => state.shards.placed(shard).is_some(),
-            None => group == GroupId::CONTROL || group == GroupId::CLOCK,
+            None => group == GroupId::CONTROL || group == GroupId::ORACLE,
         };
         self.groups.retain(|group, _| is_ours(GroupId(*group)));
         for report in self.groups.values_mut() {
             let election = report.election.iter_mut().map(|election| &mut election.before);
             election.chain([&mut report.role, &mut report.leader]).for_each(|text| shorten(text, IDENTIFIER_BYTES_MAX));
-            // Only copies on members, and only containers that exist.
+            // Only replicas on members, and only containers that exist.
             report.matched.retain(|id, _| state.by_raft_id(RaftId(*id)).is_some());
             report.voters.truncate(state.nodes.len());
             report.containers.truncate(state.containers.len());
@@ -139,10 +139,10 @@ impl Heartbeat {
     }
 }
 
-/// Whether a copy has a vote, according to the leader of its group. A new group lists no voters until it has committed
+/// Whether a replica has a vote, according to the leader of its group. A new group lists no voters until it has committed
 /// its first members, who all have one.
-pub(crate) fn has_vote(leader: &GroupReport, copy: RaftId) -> bool {
-    leader.voters.is_empty() || leader.voters.contains(&copy.0)
+pub(crate) fn has_vote(leader: &GroupReport, replica: RaftId) -> bool {
+    leader.voters.is_empty() || leader.voters.contains(&replica.0)
 }
 
 /// How an election went, for a heartbeat.
@@ -366,7 +366,7 @@ impl Heartbeats {
         self.get(node).is_some_and(|heartbeat| heartbeat.is_last)
     }
 
-    /// Whether the node is down for so long that others get its copies and its vote.
+    /// Whether the node is down for so long that others get its replicas and its vote.
     #[must_use]
     pub fn is_lost(&self, node: &NodeName, settings: &Settings, now: Duration) -> bool {
         self.health(node, now) == Health::Down && self.stalled_ms(node, now) >= settings.repair_after_ms

@@ -4,9 +4,9 @@
 //! cannot move at present are not waited for, except in a rebuild: until that ends, quorums still count the lost disk.
 
 use crate::balancing::Balancer;
-use crate::copies::Planner;
 use crate::heartbeats::{Health, has_vote};
 use crate::problems::subject;
+use crate::replicas::Planner;
 use crate::votes::vote_steps;
 use phoenixmldb_raft::GroupStatus;
 use phoenixmldb_state::node_of_lost_disk;

@@ -7,7 +7,7 @@ use crate::limits::{DOWN_AFTER_MS, DUTY_INTERVAL_MS, FOLLOWER_CHECK_INTERVAL_MS}
 use crate::problems::{Observations, is_due_as_event, problem, problems, why_down};
 use crate::splits::Splitter;
 use crate::trends::Trends;
-use phoenixmldb_placement::{PlacementNode, clock_voters, place};
+use phoenixmldb_placement::{PlacementNode, oracle_voters, place};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::Problem;
 use phoenixmldb_proto::internal::ElectionReport;
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 impl Controller {
     /// Does the leader's work whenever this node leads the control group. Never returns.
     pub(crate) async fn run(&self) {
-        tokio::join!(self.lead(), self.move_copies());
+        tokio::join!(self.lead(), self.move_replicas());
     }
 
     async fn lead(&self) {
@@ -87,7 +87,7 @@ impl Controller {
             let settings = &state.settings;
             let shards = place(settings.shard_count, settings.replication_factor, &nodes)
                 .map_err(|error| PublicError::new(Code::Forming, error.to_string()))?;
-            let clock = clock_voters(settings.replication_factor, &nodes, &shards);
+            let clock = oracle_voters(settings.replication_factor, &nodes, &shards);
             self.propose(&Command::Place { shards, clock, now_ms }).await?;
         }
         self.complete_indexes(&state, now_ms).await?;
@@ -114,13 +114,13 @@ impl Controller {
         self.group.status().voters.keys().all(|id| state.by_raft_id(RaftId(*id)).is_some())
     }
 
-    /// Records new leaders: those of shards and of the clock group from heartbeats, and this node for the control
+    /// Records new leaders: those of shards and of the oracle from heartbeats, and this node for the control
     /// group.
     async fn record_leaders(&self, state: &ClusterState, now_ms: u64) -> Result<(), PublicError> {
         let changes = {
             let heartbeats = self.heartbeats.lock();
             let now = self.clock.monotonic();
-            let groups = state.shards.shards.iter().map(|shard| GroupId::shard(shard.id)).chain([GroupId::CLOCK]);
+            let groups = state.shards.shards.iter().map(|shard| GroupId::shard(shard.id)).chain([GroupId::ORACLE]);
             let mut changes: Vec<LeaderChange> = groups
                 .filter_map(|group| {
                     let (leader, report) = heartbeats.leader(group, now)?;

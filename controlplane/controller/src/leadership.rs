@@ -34,7 +34,7 @@ impl Controller {
         let message = format!("{to} is not a voter in the control group; {voters} {}", names.join(", "));
         let other = status.voters.values().find(|peer| Some(&peer.name) != status.leader.as_ref().map(|l| &l.name));
         let help = match other {
-            _ if state.holds_copies(to) => {
+            _ if state.holds_replicas(to) => {
                 format!("for shards: phoenixmldb-cluster transfer-leadership --to {to} --shards")
             }
             Some(peer) => format!("phoenixmldb-cluster transfer-leadership --to {}", peer.name),
@@ -43,8 +43,8 @@ impl Controller {
         PublicError::new(Code::Unsupported, message).help(help)
     }
 
-    /// Makes a node the preferred leader of these shards, or of all shards that have a copy there if `wanted` is empty.
-    /// Returns the shards. Each leader hands over once the copy on that node has caught up. For `pin_ms` milliseconds,
+    /// Makes a node the preferred leader of these shards, or of all shards that have a replica there if `wanted` is empty.
+    /// Returns the shards. Each leader hands over once the replica on that node has caught up. For `pin_ms` milliseconds,
     /// [`PIN_MS_DEFAULT`] unless it is given, balancing chooses no other leaders for them.
     #[boxed]
     pub async fn transfer_shards(

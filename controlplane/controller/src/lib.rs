@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  heartbeats ─► heartbeats, trends ─┬─► leader_duties: form, place, record who leads and who is down ─┬─► propose ─► machine
-//!  replicated state ─────────────────┼─► copies ─► mover: groups get the copies they lack ─────────────┘
+//!  replicated state ─────────────────┼─► replicas ─► mover: groups get the replicas they lack ─────────┘
 //!                                    └─► problems ─► cluster_view: what operators see
 //! ```
 //!
@@ -12,7 +12,7 @@
 //! | [`link`], [`service`] | the half that runs on every node; the gRPC service between the two halves |
 //! | `leader_duties` | what the leader does on its own |
 //! | `leadership` | operators move the leadership of the control group and of shards |
-//! | `copies`, `mover` | which groups need other copies, pure; and how they get them, also when a node is removed |
+//! | `replicas`, `mover` | which groups need other replicas, pure; and how they get them, also when a node is removed |
 //! | `splits`, `split_requests` | when shards are split, pure; and how operators ask for it |
 //! | `capacity` | which nodes have the disk space for another replica; pure |
 //! | `change_settings` | operators change settings of the running cluster |
@@ -34,7 +34,7 @@
 //! | `verbs` | what operators have asked for becomes an event |
 //! | `operations`, `stalls` | what operators have begun, how far it is, and why it waits; pure |
 //! | `votes`, `control_votes` | who votes in the control group, pure; and how the group agrees on it |
-//! | `balancing`, `request_rates` | when copies and leaders move to even out the nodes, and how busy each shard is; pure |
+//! | `balancing`, `request_rates` | when replicas and leaders move to even out the nodes, and how busy each shard is; pure |
 //! | `failed_moves` | the moves that balancing has stopped trying, and why; pure |
 //! | [`heartbeats`], [`trends`] | the last heartbeat of each node, and what only several of them show; pure |
 //! | `backlogs`, `incoming` | whether replicas keep up with applying their logs; whether a node has yet to receive replicas; pure |
@@ -44,6 +44,15 @@
 //! | [`machine`], [`state_file`] | the replicated state behind Raft, and its file |
 //! | [`membership`] | the cluster that a disk belongs to |
 //! | [`peers`], `json`, [`time_span`], [`limits`] | channels to other nodes; JSON in their messages; `3d 4h`; bounds |
+//! | `disk_space` | when the free space that a node reports makes it read-only |
+//! | `index_builds` | indexes of existing containers |
+//! | `index_changes` | ages automatic indexes, and notes when all shards have completed an index |
+//! | `move_slots` | how many more replicas may move to and from each node |
+//! | `polling` | waits for what only the next heartbeats can show |
+//! | `postponed` | postpones the re-replication of a lost disk while `restore-node` stages a backup on the replacement |
+//! | `restores` | reports restores that are running or were interrupted |
+//! | `secure_defaults` | the control leader protects a cluster without an operator, before a new one places its shards, and when an upgrade is finalized |
+//! | `shared_view` | the view of the cluster that all nodes fetch in the background, built once for all of them |
 //!
 //! The simulation runs all of it. Only the [`peers::Dialer`], the [`state_file::StateFile`], the [`link::Reporter`] and the
 //! [`service::Identities`] come from outside, in production from `controlplane/process`.
@@ -60,7 +69,6 @@ mod change_settings;
 pub mod cluster_view;
 mod control_votes;
 pub mod controller;
-mod copies;
 mod data_loss;
 mod deletions;
 pub mod disk_space;
@@ -95,6 +103,7 @@ pub mod problems;
 mod quorum_loss;
 pub mod removal;
 mod renames;
+mod replicas;
 mod request_rates;
 mod requests;
 mod restores;

@@ -25,7 +25,7 @@ pub const DUTY_INTERVAL_MS: u64 = 100;
 /// its election.
 pub const FOLLOWER_CHECK_INTERVAL_MS: u64 = 500;
 
-/// Entries by which a copy may be behind its leader before it counts as lagging, in entries: what arrives between two
+/// Entries by which a replica may be behind its leader before it counts as lagging, in entries: what arrives between two
 /// heartbeats under load.
 pub const LAGGING_ENTRIES: u64 = 1_000;
 
@@ -52,40 +52,40 @@ pub const CERTIFICATE_WAIT_MS: u64 = 3 * HEARTBEAT_INTERVAL_MS;
 /// Time between two checks whether these heartbeats have arrived, in milliseconds: short for a caller who waits.
 pub const HEARTBEAT_POLL_MS: u64 = 20;
 
-/// New copies that are being built on one node at a time, in copies: each may transfer a whole shard.
-pub const COPIES_ARRIVING_MAX: usize = 8;
+/// New replicas that are being built on one node at a time, in replicas: each may transfer a whole shard.
+pub const REPLICAS_ARRIVING_MAX: usize = 8;
 
-/// Most copies that an operator may have moved at a time, in copies: all of them may go to one node.
-pub const BALANCING_MOVES_MAX: u32 = COPIES_ARRIVING_MAX as u32;
+/// Most replicas that an operator may have moved at a time, in replicas: all of them may go to one node.
+pub const BALANCING_MOVES_MAX: u32 = REPLICAS_ARRIVING_MAX as u32;
 
 /// Most steps of a plan for evening out the nodes that one answer lists, in steps: more than people read.
 pub const PLAN_STEPS_MAX: usize = 1_000;
 
-/// How often a copy may fail to reach a node before it is not tried any more, in attempts: chance does not repeat itself so
+/// How often a replica may fail to reach a node before it is not tried any more, in attempts: chance does not repeat itself so
 /// often.
 pub const FAILED_MOVES_MAX: usize = 3;
 
 /// Time for which a failed move counts, in milliseconds: within an hour most causes are mended.
 pub const FAILED_MOVE_KEPT_MS: u64 = 3_600_000;
 
-/// Shortest time after which a new copy without a vote counts as failed, in milliseconds: a small shard needs a few
+/// Shortest time after which a new replica without a vote counts as failed, in milliseconds: a small shard needs a few
 /// seconds, and a busy machine a multiple.
 pub const MOVE_MS_MIN: u64 = 120_000;
 
-/// Silence of a node after which copies that were on their way there stay where they are, in milliseconds: longer than a
+/// Silence of a node after which replicas that were on their way there stay where they are, in milliseconds: longer than a
 /// restart takes.
 pub const MOVE_SILENT_MS_MAX: u64 = 30_000;
 
-/// Least bytes that a new copy gets in a millisecond before it counts as failed, in bytes: 1 MB/s, far below any disk.
+/// Least bytes that a new replica gets in a millisecond before it counts as failed, in bytes: 1 MB/s, far below any disk.
 pub const MOVE_BYTES_PER_MS_MIN: u64 = 1_000;
 
 /// How long balancing leaves leaderships where an operator has put them, in milliseconds, unless the operator says so: long
 /// enough to work on another node.
 pub const PIN_MS_DEFAULT: u64 = 600_000;
 
-/// Time between two checks whether groups lack copies, in milliseconds: that of heartbeats, which such checks depend
+/// Time between two checks whether groups lack replicas, in milliseconds: that of heartbeats, which such checks depend
 /// on.
-pub const COPIES_INTERVAL_MS: u64 = 500;
+pub const REPLICAS_INTERVAL_MS: u64 = 500;
 
 /// Notes of a node that are kept, in notes: as many as there are settings which the cluster can override, and some
 /// more.
@@ -94,8 +94,8 @@ pub const NOTES_MAX: usize = 16;
 /// Longest note of a node, in bytes: a setting, a path and a value.
 pub const NOTE_BYTES_MAX: usize = 256;
 
-/// Time for which a copy may fail to catch up before its node no longer counts as healthy, in milliseconds: longer than
-/// a slow sync or a pause of a busy machine, and short enough to be noticed before another copy is lost.
+/// Time for which a replica may fail to catch up before its node no longer counts as healthy, in milliseconds: longer than
+/// a slow sync or a pause of a busy machine, and short enough to be noticed before another replica is lost.
 pub const BEHIND_AFTER_MS: u64 = 10_000;
 
 /// Most samples of one group's log that are kept to express lag as a time, in samples: half a minute at full resolution.
@@ -114,7 +114,7 @@ pub const JOINT_AFTER_MS: u64 = 10_000;
 pub const CLOCK_OFF_MS: u64 = 1_000;
 
 /// Difference between the time of the database and the clocks that is a problem, in milliseconds: each new leader of
-/// the clock group adds up to three seconds, which disappear within half a minute.
+/// the oracle adds up to three seconds, which disappear within half a minute.
 pub const DATABASE_AHEAD_MS: u64 = 60_000;
 
 /// Latest heartbeats that a node's clock is judged by: at least one of them arrived without delay.

@@ -1,10 +1,10 @@
 //! Decides which shards have lost their majority, whether the timestamp oracle has, and from which replicas they can restart.
 //! Pure: `data_loss.rs` carries it out.
 
-use crate::copies::Planner;
 use crate::heartbeats::{Health, has_vote};
 use crate::limits::{DOWN_AFTER_MS, LEADERLESS_ELECTIONS_MAX};
 use crate::problems::{Observations, lost_logs, problem, subject};
+use crate::replicas::Planner;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::Problem;
 use phoenixmldb_proto::internal::GroupReport;
@@ -36,7 +36,7 @@ fn refused(message: String, help: &str) -> PublicError {
 }
 
 fn described(group: GroupId) -> String {
-    if group == GroupId::CLOCK { "the timestamp oracle".to_owned() } else { subject(group) }
+    if group == GroupId::ORACLE { "the timestamp oracle".to_owned() } else { subject(group) }
 }
 
 /// `shard 3 (and 2 more)`
@@ -69,7 +69,7 @@ impl Observations<'_> {
             let voters = self
                 .state
                 .shards
-                .copies(group)
+                .replicas_of(group)
                 .iter()
                 .filter(|replica| has_vote(report, replica.raft_id) && Some(*replica) != left_out);
             voters.clone().filter(|replica| self.is_down(&replica.node)).count() * 2 < voters.count().max(1)
@@ -85,19 +85,19 @@ impl Observations<'_> {
     /// The children of a running split are left out: they share the fate of their parent.
     fn leaderless(&self) -> impl Iterator<Item = GroupId> {
         let shards = self.state.shards.shards.iter().map(|shard| GroupId::shard(shard.id));
-        shards.chain([GroupId::CLOCK]).filter(|group| !self.has_leader(*group))
+        shards.chain([GroupId::ORACLE]).filter(|group| !self.has_leader(*group))
     }
 
     fn leaderless_on(&self, node: &NodeName) -> Vec<GroupId> {
         self.leaderless()
-            .filter(|group| self.state.shards.copies(*group).iter().any(|replica| replica.node == *node))
+            .filter(|group| self.state.shards.replicas_of(*group).iter().any(|replica| replica.node == *node))
             .collect()
     }
 
     /// Whether a group cannot elect a leader without its replicas that are down. While a replica moves, nobody knows whether the
     /// old one or the new one votes, so the group may need either.
     fn lacks_majority(&self, group: GroupId) -> bool {
-        let replicas = self.state.shards.copies(group);
+        let replicas = self.state.shards.replicas_of(group);
         if self.has_leader(group) || !replicas.iter().any(|replica| self.is_down(&replica.node)) {
             return false;
         }
@@ -121,7 +121,7 @@ impl Observations<'_> {
     /// Whether an earlier call has already restarted the group, on a node that is still there.
     fn is_restarted(&self, group: GroupId) -> bool {
         let is_there = |replica: &Replica| !self.is_down(&replica.node);
-        self.state.shards.alone_since(group).is_some() && self.state.shards.copies(group).iter().all(is_there)
+        self.state.shards.alone_since(group).is_some() && self.state.shards.replicas_of(group).iter().all(is_there)
     }
 
     /// The replica from which a group restarts: the one that has most of its log, or a new one on the node with the fewest.
@@ -130,7 +130,7 @@ impl Observations<'_> {
         let Self { state, heartbeats, now, .. } = *self;
         let name = described(group);
         let (lost, there): (Vec<&Replica>, Vec<&Replica>) =
-            state.shards.copies(group).iter().partition(|replica| self.is_down(&replica.node));
+            state.shards.replicas_of(group).iter().partition(|replica| self.is_down(&replica.node));
         if !self.lacks_majority(group) {
             let there = there.iter().map(|replica| replica.node.as_str()).collect::<Vec<_>>().join(", ");
             let message = format!("{name} still has a quorum on {there}, so there is no data loss to accept");
@@ -154,7 +154,7 @@ impl Observations<'_> {
         let targets = Planner { state, heartbeats, now }.targets();
         let target = targets
             .into_iter()
-            .min_by_key(|node| state.copies_on(&node.name))
+            .min_by_key(|node| state.replicas_on(&node.name))
             .map(|node| Replica { node: node.name, raft_id: node.raft_id });
         // A node that is being removed, or is in maintenance, is better than none.
         let any = state.data_nodes().find(|node| heartbeats.health(&node.name, now) == Health::Healthy);
@@ -182,18 +182,18 @@ impl Observations<'_> {
                 continue;
             }
             let replica = self.last_replica(group)?;
-            let survivor = self.report(group, &replica).filter(|_| map.copies(group).contains(&replica));
+            let survivor = self.report(group, &replica).filter(|_| map.replicas_of(group).contains(&replica));
             loss.intact_until =
                 loss.intact_until.min(Timestamp(survivor.map_or(0, |report| report.resolved_timestamp)));
-            given_up.extend(map.copies(group).iter().map(|replica| &replica.node));
+            given_up.extend(map.replicas_of(group).iter().map(|replica| &replica.node));
             loss.shards.push(shard);
             loss.restarts.push(Arrangement { shard, replicas: vec![replica] });
         }
         let loses_voter =
             map.clock.iter().any(|replica| self.is_down(&replica.node) && given_up.contains(&replica.node));
-        let is_wanted = accepted.oracle || loses_voter && self.lacks_majority(GroupId::CLOCK);
-        if is_wanted && !self.is_restarted(GroupId::CLOCK) && !planted::on(Bug::LossWithoutOracle) {
-            loss.oracle = Some(self.last_replica(GroupId::CLOCK)?);
+        let is_wanted = accepted.oracle || loses_voter && self.lacks_majority(GroupId::ORACLE);
+        if is_wanted && !self.is_restarted(GroupId::ORACLE) && !planted::on(Bug::LossWithoutOracle) {
+            loss.oracle = Some(self.last_replica(GroupId::ORACLE)?);
             // Together, the lost replicas could issue timestamps again.
             let lost = accepted.nodes().filter(|node| self.is_down(node)).filter_map(|node| self.state.nodes.get(node));
             loss.abandoned = lost.map(|record| record.node.raft_id).collect();
@@ -238,7 +238,7 @@ impl Observations<'_> {
                 && self
                     .state
                     .shards
-                    .copies(*group)
+                    .replicas_of(*group)
                     .iter()
                     .all(|replica| !self.is_down(&replica.node) || is_gone(&replica.node))
         };
@@ -246,7 +246,7 @@ impl Observations<'_> {
         groups = self.leaderless().filter(|group| groups.contains(group) || is_beyond_hope(group)).collect();
         let has_no_replica = |group: &GroupId| {
             group.as_shard().is_some()
-                && self.state.shards.copies(*group).iter().all(|replica| self.is_down(&replica.node))
+                && self.state.shards.replicas_of(*group).iter().all(|replica| self.is_down(&replica.node))
         };
         let emptied: Vec<GroupId> = groups.iter().copied().filter(has_no_replica).collect();
         let text = match emptied.is_empty() {
@@ -270,7 +270,7 @@ impl Observations<'_> {
 
     fn log_advice(&self) -> Option<Problem> {
         self.leaderless().find_map(|group| {
-            let replicas = self.state.shards.copies(group);
+            let replicas = self.state.shards.replicas_of(group);
             let lost =
                 replicas.iter().filter(|replica| self.report(group, replica).is_some_and(|report| report.has_lost_log));
             lost_logs(replicas.len(), &lost.map(|replica| replica.node.as_str()).collect::<Vec<_>>())
@@ -290,7 +290,7 @@ mod tests {
     const NOW: Duration = Duration::from_secs(60);
     const SHARD: ShardId = ShardId(1);
 
-    /// The nodes have just sent a heartbeat, in which their copies of the shard end at these entries.
+    /// The nodes have just sent a heartbeat, in which their replicas of the shard end at these entries.
     fn heard(nodes: &[(u64, u64)]) -> Heartbeats {
         let mut heartbeats = Heartbeats::since(Duration::ZERO);
         for (n, last_index) in nodes {
@@ -305,11 +305,11 @@ mod tests {
 
     fn chosen(state: &ClusterState, heartbeats: &Heartbeats) -> Result<String, String> {
         let known = Observations { state, heartbeats, trends: &Trends::default(), now: NOW };
-        known.last_replica(GroupId::shard(SHARD)).map(|copy| copy.node.to_string()).map_err(|error| error.message)
+        known.last_replica(GroupId::shard(SHARD)).map(|replica| replica.node.to_string()).map_err(|error| error.message)
     }
 
     #[test]
-    fn a_shard_goes_on_with_the_copy_that_has_most() {
+    fn a_shard_goes_on_with_the_replica_that_has_most() {
         let mut state = cluster();
         join(&mut state, 4, false);
         join(&mut state, 5, false);
@@ -318,11 +318,11 @@ mod tests {
         let refused = chosen(&state, &heard(&[(1, 7), (3, 7)])).unwrap_err();
         assert!(refused.contains("still has a quorum on node1, node3"), "{refused}");
         assert!(chosen(&state, &heard(&[])).unwrap_err().contains("no data node"));
-        // While the copy of node3 moves to node4, a majority may need either of them.
+        // While the replica of node3 moves to node4, a majority may need either of them.
         let mut moving = state.clone();
-        let copy = |n: u64| Replica { node: name(n), raft_id: phoenixmldb_types::RaftId(n) };
-        let replicas = [1, 2, 4, 3].map(copy).to_vec();
-        let moves = vec![Relocation { group: GroupId::shard(SHARD), from: copy(3), replicas }];
+        let replica = |n: u64| Replica { node: name(n), raft_id: phoenixmldb_types::RaftId(n) };
+        let replicas = [1, 2, 4, 3].map(replica).to_vec();
+        let moves = vec![Relocation { group: GroupId::shard(SHARD), from: replica(3), replicas }];
         apply(&mut moving, &Command::BeginMoves { moves, reason: String::new(), now_ms: 5 });
         assert_eq!(chosen(&moving, &heard(&[(1, 7), (4, 2)])), Ok("node1".into()));
         let away = Command::SetMaintenance { nodes: vec![name(2)], begins: true, now_ms: 5 };

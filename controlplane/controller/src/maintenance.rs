@@ -1,4 +1,4 @@
-//! Operators take nodes out of service for a while: others lead, and their copies go on following.
+//! Operators take nodes out of service for a while: others lead, and their replicas go on following.
 
 use crate::controller::Controller;
 use crate::heartbeats::{Health, Heartbeats, has_vote};
@@ -24,8 +24,8 @@ fn leaderless_without(
             return voters.map(|node| &node.name).collect();
         }
         let report = heartbeats.leader(group, now).map(|(_, report)| report);
-        let votes = state.voters(group).filter(|copy| report.is_none_or(|report| has_vote(report, copy.raft_id)));
-        votes.map(|copy| &copy.node).collect()
+        let votes = state.voters(group).filter(|replica| report.is_none_or(|report| has_vote(report, replica.raft_id)));
+        votes.map(|replica| &replica.node).collect()
     };
     let (mut groups, mut silent) = (Vec::new(), BTreeSet::new());
     for group in state.shards.groups().map(|(group, _)| group).chain([GroupId::CONTROL]) {
@@ -97,7 +97,7 @@ mod tests {
         };
         assert_eq!(found(&[1, 2, 3], &[2]), (0, 0));
         assert_eq!(found(&[1, 2], &[1]), (0, 0));
-        assert_eq!(found(&[1], &[1]), (4, 2), "two shards, the clock group and the control group");
+        assert_eq!(found(&[1], &[1]), (4, 2), "two shards, the timestamp oracle and the control group");
         assert_eq!(found(&[1, 2], &[1, 2]), (4, 1));
         assert_eq!(found(&[1, 2, 3], &[1, 2, 3]), (4, 0), "the state refuses that");
     }

@@ -1,6 +1,6 @@
 //! How many more replicas may move to and from each node. Transfers load their two ends, so a larger cluster runs more of them.
 
-use crate::limits::COPIES_ARRIVING_MAX;
+use crate::limits::REPLICAS_ARRIVING_MAX;
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::NodeName;
 use phoenixmldb_types::limits::{BALANCING_ARRIVALS_PER_NODE_MAX, DEPARTURES_PER_NODE_MAX};
@@ -40,8 +40,8 @@ impl MoveSlots {
     /// For replicas that are missing. Their data comes from the leaders, which are spread over all nodes. `arriving` has the node of
     /// each replica that is being built.
     pub(crate) fn for_repairs<'a>(state: &ClusterState, arriving: impl Iterator<Item = &'a NodeName>) -> Self {
-        let free = COPIES_ARRIVING_MAX.max(state.data_nodes().count() * DEPARTURES_PER_NODE_MAX);
-        let mut slots = Self::new(free, COPIES_ARRIVING_MAX, usize::MAX);
+        let free = REPLICAS_ARRIVING_MAX.max(state.data_nodes().count() * DEPARTURES_PER_NODE_MAX);
+        let mut slots = Self::new(free, REPLICAS_ARRIVING_MAX, usize::MAX);
         arriving.for_each(|node| slots.occupy(None, Some(node)));
         slots
     }

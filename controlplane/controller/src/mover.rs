@@ -1,12 +1,12 @@
-//! Carries out what `copies.rs` decides: proposes commands, and asks the leaders of groups to change their members.
+//! Carries out what `replicas.rs` decides: proposes commands, and asks the leaders of groups to change their members.
 //!
 //! The mover remembers nothing, so that the next control leader can continue from the replicated state and heartbeats.
 //! It runs beside the leader's other duties, because data nodes may be slow to answer.
 
 use crate::balancing::{Balance, Standstill};
 use crate::controller::Controller;
-use crate::copies::{Change, Steps, steps};
-use crate::limits::{BALANCING_MOVES_MAX, CALL_TIMEOUT_MS, COPIES_INTERVAL_MS, PLAN_STEPS_MAX};
+use crate::limits::{BALANCING_MOVES_MAX, CALL_TIMEOUT_MS, PLAN_STEPS_MAX, REPLICAS_INTERVAL_MS};
+use crate::replicas::{Change, Steps, steps};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{BalanceView, RebalanceRequest};
 use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
@@ -18,10 +18,10 @@ use phoenixmldb_types::{Code, boxed};
 use std::time::Duration;
 
 impl Controller {
-    /// Gives groups the copies they lack, and new ones for copies that are lost. Never returns.
-    pub(crate) async fn move_copies(&self) {
+    /// Gives groups the replicas they lack, and new ones for replicas that are lost. Never returns.
+    pub(crate) async fn move_replicas(&self) {
         loop {
-            self.ticker.tick(COPIES_INTERVAL_MS).await;
+            self.ticker.tick(REPLICAS_INTERVAL_MS).await;
             if self.group.leadership().is_none() {
                 continue;
             }
@@ -43,9 +43,9 @@ impl Controller {
         }
     }
 
-    /// Moves copies and leaderships until the nodes are even, or pauses or resumes that. Returns what is left to do.
+    /// Moves replicas and leaderships until the nodes are even, or pauses or resumes that. Returns what is left to do.
     ///
-    /// Errors: an operator has paused it; a copy is missing, or a node is being removed, which comes first.
+    /// Errors: an operator has paused it; a replica is missing, or a node is being removed, which comes first.
     #[boxed]
     pub async fn rebalance(&self, request: &RebalanceRequest) -> Result<BalanceView, PublicError> {
         let RebalanceRequest { dry_run, pause, resume, moves_max } = *request;
@@ -98,10 +98,10 @@ impl Controller {
         proposed.is_ok()
     }
 
-    /// Asks the leader of a group to change its members. Once the group has agreed on them, the old copy leaves the
+    /// Asks the leader of a group to change its members. Once the group has agreed on them, the old replica leaves the
     /// map.
     async fn change_members(&self, state: &ClusterState, change: &Change) {
-        let Change { group, leader, voters, old_copy } = change;
+        let Change { group, leader, voters, old_replica } = change;
         let address = |replica: &Replica| state.nodes.get(&replica.node).map(|known| known.node.peer_address.clone());
         let voter = |replica: &Replica| {
             let (raft_id, node) = (replica.raft_id.0, replica.node.to_string());
@@ -132,7 +132,7 @@ impl Controller {
         match tokio::time::timeout(Duration::from_millis(CALL_TIMEOUT_MS * 2), ask).await {
             Ok(Ok(true)) => {
                 self.stalls.lock().end(*group);
-                if let Some(from) = old_copy.clone() {
+                if let Some(from) = old_replica.clone() {
                     self.propose_or_log(&Command::EndMove { group: *group, from, now_ms: self.clock.wall_ms() }).await;
                 }
             }

@@ -1,18 +1,18 @@
 //! What operators have begun and has not ended: how far it is, and why it waits. Pure.
 //!
 //! Operations follow from the replicated state, so that nothing else has to be kept for them, and every control leader sees the
-//! same ones. The reasons are those of the code that acts: `copies.rs`, `balancing.rs`, `votes.rs`, and the answers of groups
+//! same ones. The reasons are those of the code that acts: `replicas.rs`, `balancing.rs`, `votes.rs`, and the answers of groups
 //! that did not change (`stalls.rs`).
 
 use crate::backups;
 use crate::balancing::{Balance, Standstill};
-use crate::copies::{PlacedGroup, Planner};
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::index_builds;
 use crate::limits::OPERATION_STEPS_MAX;
 use crate::migrations::event_text::{self, EventKind};
 use crate::migrations::rebuild;
 use crate::problems::subject;
+use crate::replicas::{PlacedGroup, Planner};
 use crate::stalls::Stalls;
 use crate::votes::vote_steps;
 use phoenixmldb_proto::admin::{OperationStep, OperationView};
@@ -50,7 +50,7 @@ pub(crate) fn operations(known: &Operations<'_>) -> Vec<OperationView> {
     removed
         .chain(maintained)
         .chain(view.rebalance())
-        .chain(view.copies())
+        .chain(view.replicas())
         .chain(indexes)
         .chain(rebuild::view(known.state, known.heartbeats).map(|(operation, steps)| with_steps(operation, steps)))
         .chain(view.erasure())
@@ -99,9 +99,9 @@ impl View<'_> {
         newest_first.find(|event| event.subject == about && is_wanted(event_text::kind(&event.text)))
     }
 
-    /// A group with a new copy on its way. `from` is the node of the old one, if there is one.
+    /// A group with a new replica on its way. `from` is the node of the old one, if there is one.
     fn arriving(&self, one: &PlacedGroup<'_>, from: &str, to: &Replica) -> OperationStep {
-        let mut waits_for = self.planner.why_copy_waits(one, to);
+        let mut waits_for = self.planner.why_replica_waits(one, to);
         if waits_for.is_empty() {
             self.known.stalls.lasting(one.group, self.known.now).unwrap_or_default().clone_into(&mut waits_for);
         }
@@ -124,26 +124,28 @@ impl View<'_> {
         let mut operation = OperationView::default();
         let mut steps = Vec::new();
         for group in self.placed.iter().map(|one| one.group) {
-            let copies = state.shards.copies(group);
-            let report = |copy: &Replica| heartbeats.get(&copy.node)?.groups.get(&group.0);
-            let requested = copies.iter().filter_map(report).map(|report| report.erasure_requested).max();
+            let replicas = state.shards.replicas_of(group);
+            let report = |replica: &Replica| heartbeats.get(&replica.node)?.groups.get(&group.0);
+            let requested = replicas.iter().filter_map(report).map(|report| report.erasure_requested).max();
             let Some(requested) = requested.filter(|requested| *requested > 0) else { continue };
             // The leader keeps its log for a replica that is down, so all replicas wait for it.
-            let absent = copies.iter().find(|copy| heartbeats.current(&copy.node, *now).is_none());
-            let waits_for = absent.map(|copy| format!("{} is not running; start or remove it", copy.node));
-            let pending = copies.iter().filter(|copy| report(copy).is_none_or(|report| report.erased < requested));
+            let absent = replicas.iter().find(|replica| heartbeats.current(&replica.node, *now).is_none());
+            let waits_for = absent.map(|replica| format!("{} is not running; start or remove it", replica.node));
+            let pending =
+                replicas.iter().filter(|replica| report(replica).is_none_or(|report| report.erased < requested));
             let before = steps.len();
             steps.extend(
-                pending.map(|copy| Self::waiting(group, copy.node.as_str(), waits_for.clone().unwrap_or_default())),
+                pending
+                    .map(|replica| Self::waiting(group, replica.node.as_str(), waits_for.clone().unwrap_or_default())),
             );
-            operation.all += count(copies.len());
-            operation.done += count(copies.len() - (steps.len() - before));
+            operation.all += count(replicas.len());
+            operation.done += count(replicas.len() - (steps.len() - before));
         }
         let kind = OperationKind::Erase.to_string();
         (!steps.is_empty()).then(|| with_steps(OperationView { id: kind.clone(), kind, ..operation }, steps))
     }
 
-    /// A node is being removed, or the copies of its lost disk are made again.
+    /// A node is being removed, or the replicas of its lost disk are made again.
     fn removal(&self, record: &NodeRecord) -> OperationView {
         let (state, name) = (self.known.state, &record.node.name);
         let begun = event_text::removal(state, record);
@@ -151,7 +153,7 @@ impl View<'_> {
             Some(node) => (OperationKind::Rebuild, node),
             None => (OperationKind::Remove, name.as_str()),
         };
-        let left = state.copies_on(name);
+        let left = state.replicas_on(name);
         let all = left.max(begun.map_or(0, |begun| begun.replicas));
         let without_place = self.planner.without_place(&self.placed, name);
         let step = |one: &PlacedGroup<'_>| {
@@ -161,7 +163,7 @@ impl View<'_> {
                 Some(Move { from: old, .. }) if old.node == *name => {
                     Some(Self::waiting(one.group, from, String::new()))
                 }
-                // Another copy of the group moves first.
+                // Another replica of the group moves first.
                 Some(_) => None,
                 None if one.report.is_none() => {
                     Some(Self::waiting(one.group, from, "no leader to replicate from".to_owned()))
@@ -172,8 +174,9 @@ impl View<'_> {
                 None => None,
             }
         };
-        let here = |one: &&PlacedGroup<'_>| state.shards.copies(one.group).iter().any(|copy| copy.node == *name);
-        // The vote goes beside the copies, and is worth a line when it is all that is left.
+        let here =
+            |one: &&PlacedGroup<'_>| state.shards.replicas_of(one.group).iter().any(|replica| replica.node == *name);
+        // The vote goes beside the replicas, and is worth a line when it is all that is left.
         let vote = self.vote(record).filter(|step| left == 0 || !step.waits_for.is_empty());
         let steps = self.placed.iter().filter(here).filter_map(step).chain(vote).collect();
         let operation = OperationView {
@@ -222,7 +225,7 @@ impl View<'_> {
         let name = &record.node.name;
         // The voters of each group that votes here, and its leader.
         let shards = self.placed.iter().map(|one| {
-            let voters: Vec<&NodeName> = state.voters(one.group).map(|copy| &copy.node).collect();
+            let voters: Vec<&NodeName> = state.voters(one.group).map(|replica| &replica.node).collect();
             (one.group, voters, one.leader.map(NodeName::as_str))
         });
         let members = state.nodes.values().map(|known| &known.node);
@@ -306,9 +309,9 @@ impl View<'_> {
         })
     }
 
-    /// Shards lack copies, or have more than they are to have. A cluster of one node waits for others, and nobody has begun
+    /// Shards lack replicas, or have more than they are to have. A cluster of one node waits for others, and nobody has begun
     /// anything there.
-    fn copies(&self) -> Option<OperationView> {
+    fn replicas(&self) -> Option<OperationView> {
         let Operations { state, .. } = *self.known;
         if state.data_nodes().count() + state.announced.len() < 2 {
             return None;
@@ -319,21 +322,21 @@ impl View<'_> {
             let moving = state.moves.get(&one.group);
             let lost = moving.map(|known| &known.from).filter(|from| self.planner.is_lost(&from.node));
             if moving.is_some_and(|known| known.to.is_some()) && lost.is_none() {
-                // The copy moves because of another operation.
+                // The replica moves because of another operation.
                 (done, all) = (done + wanted, all + wanted);
                 continue;
             }
-            let votes = |copy: &Replica| one.report.is_none_or(|report| has_vote(report, copy.raft_id));
-            let is_there = |copy: &&Replica| votes(copy) && !self.planner.is_lost(&copy.node);
+            let votes = |replica: &Replica| one.report.is_none_or(|report| has_vote(report, replica.raft_id));
+            let is_there = |replica: &&Replica| votes(replica) && !self.planner.is_lost(&replica.node);
             let there = state.voters(one.group).filter(is_there).count();
-            let held = if lost.is_some() { wanted } else { state.shards.copies(one.group).len() };
+            let held = if lost.is_some() { wanted } else { state.shards.replicas_of(one.group).len() };
             (done, all) = (done + there.min(wanted), all + held.max(wanted));
             if there >= wanted {
                 continue;
             }
             let from = lost.map_or("", |from| from.node.as_str());
-            let new: Vec<&Replica> = state.voters(one.group).filter(|copy| !votes(copy)).collect();
-            steps.extend(new.iter().map(|copy| self.arriving(one, from, copy)));
+            let new: Vec<&Replica> = state.voters(one.group).filter(|replica| !votes(replica)).collect();
+            steps.extend(new.iter().map(|replica| self.arriving(one, from, replica)));
             if new.is_empty() && one.report.is_none() {
                 steps.push(Self::waiting(one.group, from, "no leader to replicate from".to_owned()));
             } else if new.is_empty() && !self.planner.has_target(one.group) {
@@ -343,7 +346,7 @@ impl View<'_> {
         let operation = OperationView {
             id: "copies".to_owned(),
             kind: OperationKind::Copies.to_string(),
-            since_ms: self.copies_since_ms(),
+            since_ms: self.replicas_since_ms(),
             done: count(done),
             all: count(all),
             ..OperationView::default()
@@ -351,9 +354,9 @@ impl View<'_> {
         (done < all).then(|| with_steps(operation, steps))
     }
 
-    /// The last change that can have left shards without copies: of the setting, of the nodes that there are, or the loss of
+    /// The last change that can have left shards without replicas: of the setting, of the nodes that there are, or the loss of
     /// one.
-    fn copies_since_ms(&self) -> u64 {
+    fn replicas_since_ms(&self) -> u64 {
         let state = self.known.state;
         let is_setting = |event: &&Event| event_text::kind(&event.text) == EventKind::ReplicationFactorChanged;
         let set = state.events.iter().rev().find(is_setting).map(|event| event.time_ms);

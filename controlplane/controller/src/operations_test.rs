@@ -12,7 +12,7 @@ use phoenixmldb_types::{Epoch, GENERATION, MapNode, RaftId, Settings};
 
 const NOW: Duration = Duration::from_secs(10);
 
-/// Heartbeats of these nodes; the others are down. The first one leads all groups, in which these copies vote. Node4 has 41
+/// Heartbeats of these nodes; the others are down. The first one leads all groups, in which these replicas vote. Node4 has 41
 /// of 100 entries.
 fn heard(state: &ClusterState, nodes: &[u64], voters: &[u64]) -> Heartbeats {
     let mut heartbeats = Heartbeats::since(Duration::ZERO);
@@ -46,7 +46,7 @@ fn done(state: &mut ClusterState, command: &Command) {
     assert!(!matches!(outcome, Outcome::Refused(_)), "{command:?}: {outcome:?}");
 }
 
-/// Node4 could take the copies of node3, which is being removed.
+/// Node4 could take the replicas of node3, which is being removed.
 fn removing() -> ClusterState {
     let mut state = cluster();
     join(&mut state, 4, false);
@@ -73,7 +73,7 @@ fn a_removal_says_which_node_or_rule_it_waits_for() {
     assert!(lines(&maintained, &all)[0].contains("node4 is in maintenance"), "{:?}", lines(&maintained, &all));
 
     // The planner begins the moves, and the reasons are about these from then on.
-    let begun = crate::copies::steps(&state, &all, &FailedMoves::default(), NOW, 9).command.unwrap();
+    let begun = crate::replicas::steps(&state, &all, &FailedMoves::default(), NOW, 9).command.unwrap();
     done(&mut state, &begun);
     let moving = seen(&state, &all, &Stalls::default(), &BalanceView::default()).remove(0);
     let step = &moving.steps[0];
@@ -197,7 +197,7 @@ fn balancing_says_what_the_balancer_says() {
 }
 
 #[test]
-fn shards_with_too_few_or_too_many_copies_are_an_operation() {
+fn shards_with_too_few_or_too_many_replicas_are_an_operation() {
     let mut state = cluster();
     let all = heard(&state, &[1, 2, 3], &[1, 2, 3]);
     let set = |state: &mut ClusterState, replication_factor| {

@@ -52,7 +52,7 @@ mod tests {
         let mut postponed = PostponedRebuilds::default();
         postponed.set(name("node3"), u64::MAX, Duration::ZERO);
         assert!(!passes(&postponed, shard, "node3-old", 1));
-        assert!(passes(&postponed, shard, "node2-old", 1) && passes(&postponed, GroupId::CLOCK, "node3-old", 1));
+        assert!(passes(&postponed, shard, "node2-old", 1) && passes(&postponed, GroupId::ORACLE, "node3-old", 1));
         assert!(passes(&postponed, shard, "node3-old", REBUILD_POSTPONED_MS_MAX / 1_000));
         postponed.set(name("node3"), 0, Duration::from_secs(1));
         assert!(passes(&postponed, shard, "node3-old", 1));

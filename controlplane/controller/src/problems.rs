@@ -73,7 +73,7 @@ pub fn lost_oracle(voters: usize, gone: &[&str]) -> Option<Problem> {
         let text = format!(
             "timestamps missing, so writes are blocked: {left} of {voters} timestamp oracle replicas available"
         );
-        problem("timestamps", "error", GroupId::CLOCK, text, format!("start {}", gone.join(", ")))
+        problem("timestamps", "error", GroupId::ORACLE, text, format!("start {}", gone.join(", ")))
     })
 }
 
@@ -157,7 +157,7 @@ pub(crate) fn problems(known: &Observations<'_>) -> Vec<Problem> {
     for name in known.state.nodes.keys().filter(|name| known.is_there(name)) {
         // The cause precedes its effect: replicas on a full disk fall behind.
         found.extend(known.disk(name));
-        found.extend(known.copies(name));
+        found.extend(known.replicas(name));
         found.extend(known.clock(name));
         found.extend(known.repaired(name));
         found.extend(known.incidents(name));
@@ -348,10 +348,10 @@ impl Observations<'_> {
              versions to --at, or restore a backup into a new cluster",
             span(ahead_ms / 100)
         );
-        (ahead_ms > 0).then(|| problem("clock", "notice", GroupId::CLOCK, text, next))
+        (ahead_ms > 0).then(|| problem("clock", "notice", GroupId::ORACLE, text, next))
     }
 
-    /// The groups in which the copy of this node does not catch up, and for how long that has lasted at most.
+    /// The groups in which the replica of this node does not catch up, and for how long that has lasted at most.
     fn behind(&self, name: &NodeName) -> (Vec<GroupId>, u64) {
         let Some(disk) = self.state.nodes.get(name).map(|record| record.node.raft_id) else { return (Vec::new(), 0) };
         let backlog_ms = |group: GroupId| {
@@ -372,13 +372,13 @@ impl Observations<'_> {
         (groups, longest_ms)
     }
 
-    /// For how long copies of this node have not caught up, and how many there are.
+    /// For how long replicas of this node have not caught up, and how many there are.
     pub(crate) fn behind_ms(&self, name: &NodeName) -> (u64, usize) {
         let (groups, longest_ms) = self.behind(name);
         (longest_ms, groups.len())
     }
 
-    fn copies(&self, name: &NodeName) -> Option<Problem> {
+    fn replicas(&self, name: &NodeName) -> Option<Problem> {
         let (groups, longest_ms) = self.behind(name);
         let named: Vec<String> = groups.iter().take(GROUPS_NAMED_MAX).map(|group| subject(*group)).collect();
         let more = if groups.len() > named.len() { ", …" } else { "" };
@@ -409,24 +409,24 @@ impl Observations<'_> {
         })
     }
 
-    /// Whether a copy can be part of its group's majority.
-    pub(crate) fn counts(&self, group: GroupId, copy: &Replica) -> bool {
-        let is_down = self.heartbeats.health(&copy.node, self.now) == Health::Down;
-        !is_down && self.trends.behind_ms(group, copy.raft_id) == 0
+    /// Whether a replica can be part of its group's majority.
+    pub(crate) fn counts(&self, group: GroupId, replica: &Replica) -> bool {
+        let is_down = self.heartbeats.health(&replica.node, self.now) == Health::Down;
+        !is_down && self.trends.behind_ms(group, replica.raft_id) == 0
     }
 
-    /// The nodes whose copies can be part of a group's majority, and the other ones.
+    /// The nodes whose replicas can be part of a group's majority, and the other ones.
     fn voters(&self, group: GroupId) -> (Vec<&NodeName>, Vec<&NodeName>) {
         let led = self.heartbeats.leader(group, self.now).map(|(_, report)| report);
-        let copies = self.state.shards.copies(group).iter();
-        let voters = copies.filter(|copy| led.is_none_or(|report| has_vote(report, copy.raft_id)));
-        let (there, gone): (Vec<&Replica>, Vec<&Replica>) = voters.partition(|copy| self.counts(group, copy));
-        (there.iter().map(|copy| &copy.node).collect(), gone.iter().map(|copy| &copy.node).collect())
+        let replicas = self.state.shards.replicas_of(group).iter();
+        let voters = replicas.filter(|replica| led.is_none_or(|report| has_vote(report, replica.raft_id)));
+        let (there, gone): (Vec<&Replica>, Vec<&Replica>) = voters.partition(|replica| self.counts(group, replica));
+        (there.iter().map(|replica| &replica.node).collect(), gone.iter().map(|replica| &replica.node).collect())
     }
 
-    /// The clock group has lost its majority, or is about to. Every write needs a timestamp.
+    /// The oracle has lost its majority, or is about to. Every write needs a timestamp.
     fn timestamps(&self) -> Option<Problem> {
-        let (there, gone) = self.voters(GroupId::CLOCK);
+        let (there, gone) = self.voters(GroupId::ORACLE);
         let of = there.len() + gone.len();
         let names = |nodes: &[&NodeName]| nodes.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(", ");
         let (stopped, stalled): (Vec<&NodeName>, Vec<&NodeName>) =
@@ -441,12 +441,12 @@ impl Observations<'_> {
         if let Some(lost) = lost_oracle(of, &Vec::from_iter(gone.iter().map(|name| name.as_str()))) {
             return Some(Problem { next, ..lost });
         }
-        // Only if the clock group is the weakest part: a shard that cannot lose a copy either shows that itself.
+        // Only if the oracle is the weakest part: a shard that cannot lose a replica either shows that itself.
         let spare = |(there, gone): (Vec<&NodeName>, Vec<&NodeName>)| there.len() > (there.len() + gone.len()) / 2 + 1;
         let shards = &self.state.shards.shards;
         let is_weakest = !gone.is_empty() && shards.iter().all(|shard| spare(self.voters(GroupId::shard(shard.id))));
         let text = format!("timestamps need all of {}: if one of them fails, writes are blocked", names(&there));
-        (is_weakest && there.len() == of / 2 + 1).then(|| problem("timestamps", "notice", GroupId::CLOCK, text, next))
+        (is_weakest && there.len() == of / 2 + 1).then(|| problem("timestamps", "notice", GroupId::ORACLE, text, next))
     }
 }
 
@@ -528,9 +528,9 @@ mod tests {
         }
     }
 
-    /// Two more nodes are in the clock group and hold no shard. The cases name the nodes that are down.
+    /// Two more nodes are in the oracle and hold no shard. The cases name the nodes that are down.
     #[test]
-    fn a_weak_clock_group_is_a_problem_before_it_fails() {
+    fn a_weak_oracle_is_a_problem_before_it_fails() {
         let mut state = cluster();
         for n in 4..=5 {
             let node = MapNode { name: name(n), raft_id: RaftId(n), ..state.nodes[&name(3)].node.clone() };

@@ -273,13 +273,13 @@ mod tests {
 
         let recovery = survey.recovery(disks(&[1, 2]), RaftId(3), 8);
         let Recovered { state, renamed_containers } = recovery.applied_to(&outdated).unwrap();
-        assert_eq!(state.shards.copies(group), [1, 2, 4].map(replica));
+        assert_eq!(state.shards.replicas_of(group), [1, 2, 4].map(replica));
         let containers = Vec::from_iter(state.containers.values().map(|one| (one.name.as_str(), one.id.0)));
         assert_eq!((containers, renamed_containers.len()), (vec![("orders", 1), ("recovered-2", 2)], 1));
         assert!(state.next_container > 1_000 && state.version > newest.version + 1_000);
         assert!(state.shards.shards.iter().all(|shard| shard.epoch.0 > newest.shards.epoch.0 + 1_000));
         assert_eq!(state.shards.clock, [replica(3)]);
-        assert!(state.shards.alone_since(GroupId::CLOCK).is_some());
+        assert!(state.shards.alone_since(GroupId::ORACLE).is_some());
         assert!(state.shards.clock_restart.unwrap().floor > Timestamp(1 << 60));
         assert_eq!(names(state.map().unwrap().nodes.iter().filter(|node| node.controller), " "), "node3");
         assert!(check_not_abandoned(&state, RaftId(2)).is_err() && check_not_abandoned(&state, RaftId(4)).is_ok());

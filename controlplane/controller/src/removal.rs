@@ -9,7 +9,7 @@ use phoenixmldb_types::{Code, NodeName, boxed};
 /// Field of a refusal because a node runs: for how long it has been silent, in milliseconds.
 pub const SILENT_MS: &str = "silent_ms";
 
-/// What a node whose disk is lost is called until its copies are made again: `node3-old`, or `node3-old2` where that name is
+/// What a node whose disk is lost is called until its replicas are made again: `node3-old`, or `node3-old2` where that name is
 /// taken. Error: the name of the node is so long that none can be made of it.
 fn former_name(state: &ClusterState, node: &NodeName) -> Result<NodeName, PublicError> {
     let is_free = |name: &NodeName| !state.nodes.contains_key(name) && !state.announced.contains_key(name);
@@ -27,7 +27,7 @@ fn former_name(state: &ClusterState, node: &NodeName) -> Result<NodeName, Public
     Err(PublicError::new(Code::Refused, format!("no name is available for the lost disk of {node}")))
 }
 
-/// The name that stands for a lost disk of the node whose copies are being made again. A call may be repeated: the operator
+/// The name that stands for a lost disk of the node whose replicas are being made again. A call may be repeated: the operator
 /// may have ended the command, or lost its answer.
 fn already_former(state: &ClusterState, node: &NodeName) -> Option<NodeName> {
     let is_former = |name: &NodeName| node_of_lost_disk(name) == Some(node.as_str());
@@ -35,7 +35,7 @@ fn already_former(state: &ClusterState, node: &NodeName) -> Option<NodeName> {
     going.rfind(|name| is_former(name)).cloned()
 }
 
-/// Error: the name stands for a lost disk. It would keep its copies and its vote, and never answer.
+/// Error: the name stands for a lost disk. It would keep its replicas and its vote, and never answer.
 fn check_can_stay(state: &ClusterState, name: &NodeName) -> Result<(), PublicError> {
     let Some(node) = state.lost_disk_of(name) else { return Ok(()) };
     let message = format!("{name} is the abandoned disk of {node}, and its replicas are being rebuilt on other nodes");
@@ -50,15 +50,15 @@ fn still_running(node: &NodeName, silent_ms: u64) -> PublicError {
 
 impl Controller {
     /// Begins to remove a node, or releases a name that was reserved. Returns whether there was such a node, and how many
-    /// copies have to move to other nodes first, that of the control group included. Errors: a group has no quorum without
+    /// replicas have to move to other nodes first, that of the control group included. Errors: a group has no quorum without
     /// this node, or the command is refused.
     #[boxed]
     pub async fn remove(&self, node: NodeName) -> Result<(bool, usize), PublicError> {
         self.confirm_leader().await?;
         let (state, now_ms) = (self.state.borrow().clone(), self.clock.wall_ms());
         let votes = state.nodes.get(&node).is_some_and(|known| known.node.controller);
-        let copies = state.copies_on(&node) + usize::from(votes);
-        if copies == 0 {
+        let replicas = state.replicas_on(&node) + usize::from(votes);
+        if replicas == 0 {
             let outcome = self.propose(&Command::Forget { node, now_ms }).await?;
             return Ok((outcome == Outcome::Deleted(true), 0));
         }
@@ -70,10 +70,10 @@ impl Controller {
             Command::SetDraining { node, draining: true, now_ms }
         };
         self.propose(&command).await?;
-        Ok((true, copies))
+        Ok((true, replicas))
     }
 
-    /// Stops the removal of a node, which keeps the copies that it still has. Error: the name stands for a lost disk.
+    /// Stops the removal of a node, which keeps the replicas that it still has. Error: the name stands for a lost disk.
     #[boxed]
     pub async fn cancel_removal(&self, node: NodeName) -> Result<(), PublicError> {
         self.confirm_leader().await?;
@@ -90,8 +90,8 @@ impl Controller {
         Ok(())
     }
 
-    /// The disk of a node is lost: its copies are made again, and its name is free for a process with an empty folder.
-    /// Returns the name that stands for the lost disk until then, and the number of its copies. A repeated call changes
+    /// The disk of a node is lost: its replicas are made again, and its name is free for a process with an empty folder.
+    /// Returns the name that stands for the lost disk until then, and the number of its replicas. A repeated call changes
     /// nothing, and returns the same.
     ///
     /// Errors: the node answers, or has done so a moment ago; a group has no quorum without it.
@@ -99,15 +99,15 @@ impl Controller {
     pub async fn replace_disk(&self, node: NodeName) -> Result<(NodeName, usize), PublicError> {
         self.confirm_leader().await?;
         let (state, now_ms) = (self.state.borrow().clone(), self.clock.wall_ms());
-        let copies = state.copies_on(&node);
+        let replicas = state.replicas_on(&node);
         let (is_gone, silent_ms) = {
             let (heartbeats, now) = (self.heartbeats.lock(), self.clock.monotonic());
             (heartbeats.is_gone(&node, now), heartbeats.silent_ms(&node, now))
         };
         let is_here = state.nodes.contains_key(&node);
         if let Some(former) = already_former(&state, &node).filter(|_| !is_here || !is_gone) {
-            let copies = state.copies_on(&former);
-            return Ok((former, copies));
+            let replicas = state.replicas_on(&former);
+            return Ok((former, replicas));
         }
         if is_here {
             if !is_gone {
@@ -118,7 +118,7 @@ impl Controller {
         }
         let former = former_name(&state, &node)?;
         self.propose(&Command::ReplaceDisk { node, former: former.clone(), now_ms }).await?;
-        Ok((former, copies))
+        Ok((former, replicas))
     }
 
     /// Rehearses the removals and rebuilds that are to follow a loss, because the loss cannot be taken back if they are refused.

@@ -43,7 +43,7 @@ impl Splitter<'_> {
     }
 
     fn nodes_of(&self, shard: ShardId) -> impl Iterator<Item = &NodeName> {
-        self.state.shards.copies(GroupId::shard(shard)).iter().map(|replica| &replica.node)
+        self.state.shards.replicas_of(GroupId::shard(shard)).iter().map(|replica| &replica.node)
     }
 
     /// What the replicas of a shard have applied. That is committed, however old the heartbeat is.

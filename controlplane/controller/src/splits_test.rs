@@ -137,7 +137,7 @@ fn every_obstacle_says_why_and_what_to_do() {
     );
     let start_move = |cluster: &mut Cluster| {
         let from = cluster.state.shards.clock[0].clone();
-        cluster.state.moves.insert(GroupId::CLOCK, Move { from, to: None, since_ms: 0 });
+        cluster.state.moves.insert(GroupId::ORACLE, Move { from, to: None, since_ms: 0 });
     };
     check(&start_move, "replicas are being moved");
 }

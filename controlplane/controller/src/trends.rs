@@ -1,8 +1,8 @@
-//! What only several heartbeats show together: copies that do not catch up, changes of members that do not end, and
+//! What only several heartbeats show together: replicas that do not catch up, changes of members that do not end, and
 //! clocks that are off. Pure, and in the memory of the control leader only: a new leader starts with nothing.
 //!
-//! The last log entry of a leader becomes the mark that each of its copies has to reach. A copy that reaches its mark
-//! gets the next one. A copy that does not is behind, whether it stands still or is only too slow.
+//! The last log entry of a leader becomes the mark that each of its replicas has to reach. A replica that reaches its mark
+//! gets the next one. A replica that does not is behind, whether it stands still or is only too slow.
 
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::limits::{
@@ -34,7 +34,7 @@ pub struct Trends {
     updated_wall_ms: u64,
 }
 
-/// A log entry that a copy has to reach.
+/// A log entry that a replica has to reach.
 #[derive(Clone, Copy, Debug)]
 struct Mark {
     index: u64,
@@ -81,38 +81,42 @@ impl Trends {
         now: Duration,
         wall_ms: u64,
     ) {
-        // Copies that have become leaders lose their marks.
+        // Replicas that have become leaders lose their marks.
         let (mut known, mut followers) = (BTreeSet::new(), BTreeSet::new());
         self.resolved = Timestamp::default();
         for (group, replicas) in state.shards.groups() {
             let Some((leader, report)) = heartbeats.leader(group, now) else { continue };
             known.insert(group);
             self.resolved = self.resolved.max(Timestamp(report.resolved_timestamp));
-            let matched = |copy: RaftId| report.matched.get(&copy.0).copied().unwrap_or(0);
+            let matched = |replica: RaftId| report.matched.get(&replica.0).copied().unwrap_or(0);
             // A replica that has not answered the leader has no lag to measure.
-            let answering = replicas.iter().filter(|copy| copy.node != *leader && matched(copy.raft_id) > 0);
-            let replicated = answering.map(|copy| heartbeats.applied_by(report, copy)).fold(report.applied, u64::min);
+            let answering = replicas.iter().filter(|replica| replica.node != *leader && matched(replica.raft_id) > 0);
+            let replicated =
+                answering.map(|replica| heartbeats.applied_by(report, replica)).fold(report.applied, u64::min);
             let reported = heartbeats.get(leader).map_or(now, |heartbeat| heartbeat.at);
             self.logs.entry(group).or_default().record(report.last_index, replicated, reported);
             self.led.insert(group, now);
             let log = Log { group, last_index: report.last_index, matched: &matched };
-            for copy in replicas.iter().filter(|copy| copy.node != *leader && has_vote(report, copy.raft_id)) {
-                followers.insert((copy.raft_id, group));
-                self.reach(&log, copy.raft_id, heartbeats.health(&copy.node, now), now);
+            for replica in
+                replicas.iter().filter(|replica| replica.node != *leader && has_vote(report, replica.raft_id))
+            {
+                followers.insert((replica.raft_id, group));
+                self.reach(&log, replica.raft_id, heartbeats.health(&replica.node, now), now);
             }
             self.update_joint(group, report.joint, now);
         }
         known.insert(GroupId::CONTROL);
-        let matched = |copy: RaftId| control.matched.get(&copy.0).copied().unwrap_or(0);
+        let matched = |replica: RaftId| control.matched.get(&replica.0).copied().unwrap_or(0);
         let log = Log { group: GroupId::CONTROL, last_index: control.last_index, matched: &matched };
         let leader = control.leader.as_ref().map(|peer| peer.raft_id);
-        for copy in control.voters.keys().filter(|copy| Some(**copy) != leader).map(|copy| RaftId(*copy)) {
-            let health = state.by_raft_id(copy).map_or(Health::Joining, |node| heartbeats.health(&node.name, now));
-            followers.insert((copy, GroupId::CONTROL));
-            self.reach(&log, copy, health, now);
+        for replica in control.voters.keys().filter(|replica| Some(**replica) != leader).map(|replica| RaftId(*replica))
+        {
+            let health = state.by_raft_id(replica).map_or(Health::Joining, |node| heartbeats.health(&node.name, now));
+            followers.insert((replica, GroupId::CONTROL));
+            self.reach(&log, replica, health, now);
         }
         self.update_joint(GroupId::CONTROL, control.joint, now);
-        self.marks.retain(|copy, _| followers.contains(copy));
+        self.marks.retain(|replica, _| followers.contains(replica));
         self.joint.retain(|group, _| known.contains(group));
         self.update_read_only(state, heartbeats, now);
         self.update_clocks(state, heartbeats, now, wall_ms);
@@ -130,12 +134,12 @@ impl Trends {
         now.saturating_sub(self.updated) >= Duration::from_millis(HEARTBEAT_INTERVAL_MS)
     }
 
-    fn reach(&mut self, log: &Log<'_>, copy: RaftId, health: Health, now: Duration) {
+    fn reach(&mut self, log: &Log<'_>, replica: RaftId, health: Health, now: Duration) {
         let next = Mark { index: log.last_index, since: now };
-        let mark = self.marks.entry((copy, log.group)).or_insert(next);
+        let mark = self.marks.entry((replica, log.group)).or_insert(next);
         // A mark beyond the log of a new leader cannot be reached any more. A node that was away gets new time to catch
         // up.
-        if health != Health::Healthy || (log.matched)(copy) >= mark.index.min(log.last_index) {
+        if health != Health::Healthy || (log.matched)(replica) >= mark.index.min(log.last_index) {
             *mark = next;
         }
     }
@@ -179,10 +183,10 @@ impl Trends {
         }
     }
 
-    /// For how long a copy has not reached its mark, in milliseconds; 0 while it keeps up with its leader.
+    /// For how long a replica has not reached its mark, in milliseconds; 0 while it keeps up with its leader.
     #[must_use]
-    pub fn behind_ms(&self, group: GroupId, copy: RaftId) -> u64 {
-        self.lasting(self.marks.get(&(copy, group)).map(|mark| mark.since), BEHIND_AFTER_MS)
+    pub fn behind_ms(&self, group: GroupId, replica: RaftId) -> u64 {
+        self.lasting(self.marks.get(&(replica, group)).map(|mark| mark.since), BEHIND_AFTER_MS)
     }
 
     /// The age of the oldest entry after `applied` when the leader reported at the time `reported`, in milliseconds.
@@ -233,7 +237,7 @@ impl Trends {
     }
 
     /// How far the timestamps of the database are ahead of the nodes' clocks, in milliseconds; 0 for differences that
-    /// changes of the clock group's leader cause.
+    /// changes of the oracle's leader cause.
     #[must_use]
     pub fn database_ahead_ms(&self) -> u64 {
         let clock_ms = self.middle_ms().map(|middle| self.updated_wall_ms.saturating_add_signed(middle));
@@ -263,7 +267,7 @@ mod tests {
     /// The log grows by ten entries each second. The cases say what node3 has of it, and for how long it is behind
     /// after 20 s.
     #[test]
-    fn a_copy_is_behind_until_it_catches_up() {
+    fn a_replica_is_behind_until_it_catches_up() {
         type Matched = fn(u64) -> u64;
         let cases: [(&str, Matched, u64); 5] = [
             ("it has everything", |second| second * 10, 0),
@@ -282,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_was_away_gets_time_to_catch_up() {
+    fn a_replica_that_was_away_gets_time_to_catch_up() {
         let beat = |node, second| Beat {
             is_silent: node == 3 && second < 15,
             last: second * 10,
@@ -304,7 +308,7 @@ mod tests {
             ..Beat::default()
         };
         let trends = after(30, beat);
-        assert_eq!([1, 2, 3].map(|copy| trends.behind_ms(SHARD, RaftId(copy))), [0, 0, 0]);
+        assert_eq!([1, 2, 3].map(|replica| trends.behind_ms(SHARD, RaftId(replica))), [0, 0, 0]);
     }
 
     #[test]
@@ -354,7 +358,7 @@ mod tests {
             after(10, |_, _| Beat { resolved_ms: WALL_MS + 10_000 + ms, ..Beat::default() }).database_ahead_ms()
         };
         assert_eq!(ahead(0), 0);
-        assert_eq!(ahead(9_000), 0, "three changes of the clock group's leader");
+        assert_eq!(ahead(9_000), 0, "three changes of the timestamp oracle's leader");
         assert_eq!(ahead(8 * 3_600_000), 8 * 3_600_000);
     }
 

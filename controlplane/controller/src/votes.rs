@@ -15,7 +15,7 @@ use std::time::Duration;
 /// What the control leader does next about the votes.
 #[derive(PartialEq, Debug, Default)]
 pub(crate) struct VoteSteps {
-    /// Nodes that are to get a vote. The others wait until these have opened their copies.
+    /// Nodes that are to get a vote. The others wait until these have opened their replicas.
     pub(crate) added: Vec<NodeName>,
     /// All voters that the group is to have; empty if it has them.
     pub(crate) voters: Vec<Peer>,
@@ -199,7 +199,7 @@ mod tests {
     #[test]
     fn no_vote_goes_that_the_quorum_needs() {
         let (mut state, voters) = (cluster(), control().voters);
-        // It takes over the copies of shards, and cannot vote.
+        // It takes over the replicas of shards, and cannot vote.
         join(&mut state, 4, false);
         apply(&mut state, &Command::Drain { node: name(3), now_ms: 5 });
         let steps = |voting: &[u64]| {

@@ -1,19 +1,19 @@
-//! More copies for shards that lack some, because nodes joined after the shards were placed.
+//! More replicas for shards that lack some, because nodes joined after the shards were placed.
 //!
 //! ```text
-//!  shards as they are ─► one more copy for each shard that lacks one, then the next round … ─► preferred leaders balanced again
+//!  shards as they are ─► one more replica for each shard that lacks one, then the next round … ─► preferred leaders balanced again
 //! ```
 //!
-//! No copy moves, and as few preferred leaders as possible change. `repair.rs` replaces the copies of lost nodes.
+//! No replica moves, and as few preferred leaders as possible change. `repair.rs` replaces the replicas of lost nodes.
 
 use crate::leaders::even_leaders;
 use crate::roster::{PlacementNode, Roster};
 use phoenixmldb_types::shard_map::Replica;
 
-/// The shards that change, by their index in `placed`, with all their copies, the preferred leader first. Each shard
-/// gets up to `copies` copies; at most `most` copies are added in one call.
+/// The shards that change, by their index in `placed`, with all their replicas, the preferred leader first. Each shard
+/// gets up to `replicas` replicas; at most `most` replicas are added in one call.
 ///
-/// Empty if no shard gets a copy: preferred leaders are balanced only together with new copies, and pinned ones stay.
+/// Empty if no shard gets a replica: preferred leaders are balanced only together with new replicas, and pinned ones stay.
 #[must_use]
 pub fn grow(
     copies: u32,
@@ -57,7 +57,7 @@ mod tests {
     use proptest::prelude::*;
     use std::collections::BTreeSet;
 
-    /// Calls [`grow`] until nothing changes, with at most `most` copies in each step.
+    /// Calls [`grow`] until nothing changes, with at most `most` replicas in each step.
     fn grown(copies: u32, nodes: &[PlacementNode], mut placed: Vec<Vec<Replica>>, most: usize) -> Vec<Vec<Replica>> {
         loop {
             let step = grow(copies, "", nodes, &placed, most, &|_| false);
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_single_node_grows_to_three_copies_of_each_shard() {
+    fn a_single_node_grows_to_three_replicas_of_each_shard() {
         let all = in_zones(["", "", ""]);
         let mut placed = crate::place(16, 3, &all[..1]).unwrap();
         for count in 2..=3 {
@@ -86,12 +86,12 @@ mod tests {
         leaders.sort_unstable();
         assert_eq!(leaders, [5, 5, 6]);
         assert_eq!(grow(3, "", &all, &placed, 8, &|_| false), []);
-        let clock = |nodes| crate::grow_clock(3, nodes, &placed, &placed[0][..1]).len();
+        let clock = |nodes| crate::grow_oracle(3, nodes, &placed, &placed[0][..1]).len();
         assert_eq!((clock(&all[..2]), clock(&all)), (1, 3), "two would bear no loss");
     }
 
     #[test]
-    fn new_copies_take_no_leadership_out_of_the_leaders_zone() {
+    fn new_replicas_take_no_leadership_out_of_the_leaders_zone() {
         let all = in_zones(["a", "b", "c"]);
         let placed = crate::place(6, 3, &all[..1]).unwrap();
         let grown =
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_copy_goes_to_a_zone_that_has_none() {
+    fn a_new_replica_goes_to_a_zone_that_has_none() {
         let all = in_zones(["a", "a", "a", "b"]);
         let placed = crate::place(4, 2, &all[..2]).unwrap();
         let placed = grown(3, &all, placed, 100);
@@ -109,21 +109,21 @@ mod tests {
 
     proptest! {
         #[test]
-        fn growth_keeps_all_copies_and_puts_none_twice(
-            shards in 1_u32..40, copies in 1_u32..6, before in 1_usize..6, after in 0_usize..6, most in 1_usize..9
+        fn growth_keeps_all_replicas_and_puts_none_twice(
+            shards in 1_u32..40, replicas in 1_u32..6, before in 1_usize..6, after in 0_usize..6, most in 1_usize..9
         ) {
             let all = in_zones(vec![""; before + after]);
-            let placed = crate::place(shards, copies, &all[..before]).unwrap();
-            let end = grown(copies, &all, placed.clone(), most);
+            let placed = crate::place(shards, replicas, &all[..before]).unwrap();
+            let end = grown(replicas, &all, placed.clone(), most);
             for (old, new) in placed.iter().zip(&end) {
                 let names: BTreeSet<_> = new.iter().map(|replica| &replica.node).collect();
-                prop_assert_eq!((new.len(), names.len()), ((copies as usize).min(all.len()), new.len()));
+                prop_assert_eq!((new.len(), names.len()), ((replicas as usize).min(all.len()), new.len()));
                 prop_assert!(old.iter().all(|replica| new.contains(replica)));
             }
-            let clock = crate::clock_voters(copies, &all[..before], &placed);
-            let clock = crate::grow_clock(copies, &all, &end, &clock);
+            let clock = crate::oracle_voters(replicas, &all[..before], &placed);
+            let clock = crate::grow_oracle(replicas, &all, &end, &clock);
             let holders: BTreeSet<_> = end.iter().flatten().map(|replica| &replica.node).collect();
-            prop_assert_eq!(clock.len(), crate::clock_size(copies, holders.len()));
+            prop_assert_eq!(clock.len(), crate::oracle_size(replicas, holders.len()));
             prop_assert!(clock.iter().all(|replica| holders.contains(&replica.node)));
         }
     }

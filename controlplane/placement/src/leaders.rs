@@ -1,15 +1,15 @@
 //! The preferred leader of each shard, so that every node leads about as many shards as the others.
 //!
-//! First each shard takes the copy whose node leads the fewest shards so far, which can leave a node with too many.
+//! First each shard takes the replica whose node leads the fewest shards so far, which can leave a node with too many.
 //! Then leaderships move along paths such as `n1 ─shard 4─► n2 ─shard 9─► n3`, from a node to another one that leads at
-//! least two shards fewer. Without such a path the numbers are as even as the copies allow: these are augmenting paths
+//! least two shards fewer. Without such a path the numbers are as even as the replicas allow: these are augmenting paths
 //! in a flow network (Ahuja, Magnanti, Orlin: Network Flows, 1993).
 
 use crate::roster::{PlacementNode, Roster};
 use phoenixmldb_types::shard_map::Replica;
 use std::collections::VecDeque;
 
-/// The shards that get another preferred leader, with their copies, that one first: as few as possible, until every node
+/// The shards that get another preferred leader, with their replicas, that one first: as few as possible, until every node
 /// leads about as many as the others.
 ///
 /// A shard keeps its leader if that one is pinned, or is on no known node.
@@ -45,20 +45,20 @@ pub fn even_leaders(
     changed.map(first).collect()
 }
 
-/// Chooses the leader of each shard among its copies. Every shard has at least one copy; `nodes` is the number of
+/// Chooses the leader of each shard among its replicas. Every shard has at least one replica; `nodes` is the number of
 /// nodes.
 pub(crate) fn spread(placed: &[Vec<usize>], nodes: usize) -> Vec<usize> {
     let mut led = vec![0_usize; nodes];
     let mut leaders = Vec::with_capacity(placed.len());
-    for copies in placed {
-        let least = copies.iter().copied().min_by_key(|node| led[*node]).expect("every shard has a copy");
+    for replicas in placed {
+        let least = replicas.iter().copied().min_by_key(|node| led[*node]).expect("every shard has a copy");
         led[least] += 1;
         leaders.push(least);
     }
     even_out(placed, leaders, nodes)
 }
 
-/// Changes as few leaders as possible, until their numbers are as even as the copies allow.
+/// Changes as few leaders as possible, until their numbers are as even as the replicas allow.
 fn even_out(placed: &[Vec<usize>], mut leaders: Vec<usize>, nodes: usize) -> Vec<usize> {
     let mut led = vec![0_usize; nodes];
     leaders.iter().for_each(|leader| led[*leader] += 1);

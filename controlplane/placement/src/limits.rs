@@ -1,8 +1,8 @@
 //! Bounds of placement, each with its unit and reason.
 
-/// Copies of the clock group while no shard has more, in replicas: three bear one loss, and each further copy makes
+/// Size of the oracle while no shard has more, in replicas: three bear one loss, and each further replica makes
 /// every timestamp slower.
-pub const CLOCK_VOTES_DEFAULT: usize = 3;
+pub const ORACLE_VOTES_DEFAULT: usize = 3;
 
 /// Votes in the control group that free nodes take by themselves, in votes: three bear one loss.
 pub const CONTROL_VOTES_DEFAULT: usize = 3;
@@ -11,7 +11,7 @@ pub const CONTROL_VOTES_DEFAULT: usize = 3;
 /// two losses, and each further vote makes every change of the cluster slower.
 pub const CONTROL_VOTES_MAX: usize = 5;
 
-/// Least bytes by which a node has to be above the mean before copies move because of them, in bytes: a disk does not
+/// Least bytes by which a node has to be above the mean before replicas move because of them, in bytes: a disk does not
 /// notice less, and small shards differ by chance.
 pub const BYTES_APART_MIN: u64 = 1 << 30;
 

@@ -1,4 +1,4 @@
-//! The first plan: copies of all shards, when the cluster forms.
+//! The first plan: replicas of all shards, when the cluster forms.
 
 use crate::roster::{PlacementNode, Roster};
 use crate::{balance, leaders, ring};
@@ -10,13 +10,13 @@ pub enum PlacementError {
     NoNodes,
 }
 
-/// Places `shards` shards with up to `copies` copies each. The first copy of each shard is its preferred leader.
+/// Places `shards` shards with up to `replicas` replicas each. The first replica of each shard is its preferred leader.
 ///
-/// With fewer nodes than copies, every node gets a copy. The rules, the most important first:
-/// 1. The copies of a shard are on different nodes, and spread evenly over the zones: no zone has two copies more than another one
+/// With fewer nodes than replicas, every node gets a replica. The rules, the most important first:
+/// 1. The replicas of a shard are on different nodes, and spread evenly over the zones: no zone has two replicas more than another one
 ///    that has a free node. So a shard in three zones keeps its majority when one zone is lost.
-/// 2. No node has more than its share of all copies, rounded up, unless rule 1 needs that.
-/// 3. The numbers of preferred leaders differ by at most one between nodes, as far as the copies allow.
+/// 2. No node has more than its share of all replicas, rounded up, unless rule 1 needs that.
+/// 3. The numbers of preferred leaders differ by at most one between nodes, as far as the replicas allow.
 ///
 /// The order of `nodes` does not matter. Error: there are no nodes yet; try again when one has registered.
 pub fn place(shards: u32, copies: u32, nodes: &[PlacementNode]) -> Result<Vec<Vec<Replica>>, PlacementError> {

@@ -1,8 +1,8 @@
-//! Rules that every plan keeps: zones, numbers of copies and leaders, and few changes with one more node.
+//! Rules that every plan keeps: zones, numbers of replicas and leaders, and few changes with one more node.
 
 #![allow(clippy::unwrap_used)]
 
-use crate::{PlacementError, PlacementNode, clock_voters, place};
+use crate::{PlacementError, PlacementNode, oracle_voters, place};
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{NodeName, RaftId};
 use proptest::prelude::*;
@@ -24,7 +24,7 @@ pub(crate) fn nodes(count: usize) -> Vec<PlacementNode> {
     in_zones(vec![""; count])
 }
 
-/// The zone of a copy. A node whose zone is unknown is a zone of its own.
+/// The zone of a replica. A node whose zone is unknown is a zone of its own.
 pub(crate) fn zone(nodes: &[PlacementNode], replica: &Replica) -> String {
     let node = nodes.iter().find(|node| node.name == replica.node).unwrap();
     if node.zone.is_empty() { node.name.to_string() } else { node.zone.clone() }
@@ -42,7 +42,7 @@ pub(crate) fn count(keys: impl Iterator<Item = String>) -> BTreeMap<String, usiz
     counts
 }
 
-/// Copies, or leaders, on each node, in the order of `nodes`.
+/// Replicas, or leaders, on each node, in the order of `nodes`.
 pub(crate) fn load(nodes: &[PlacementNode], placed: &[Vec<Replica>], first: usize) -> Vec<usize> {
     let held = count(placed.iter().flat_map(|shard| shard.iter().take(first)).map(|replica| replica.node.to_string()));
     nodes.iter().map(|node| held.get(node.name.as_str()).copied().unwrap_or(0)).collect()
@@ -52,20 +52,20 @@ pub(crate) fn differ_by(counts: &[usize]) -> usize {
     counts.iter().max().unwrap() - counts.iter().min().unwrap()
 }
 
-/// Whether the copies fit on these nodes with at most `most` on each: each zone has room for its copies, and so have
+/// Whether the replicas fit on these nodes with at most `most` on each: each zone has room for its replicas, and so have
 /// all together.
-pub(crate) fn room(sizes: &BTreeMap<String, usize>, shards: usize, copies: usize, most: usize) -> bool {
-    // Spreads the copies of one shard over the zones, one copy at a time.
+pub(crate) fn room(sizes: &BTreeMap<String, usize>, shards: usize, replicas: usize, most: usize) -> bool {
+    // Spreads the replicas of one shard over the zones, one replica at a time.
     let mut level: BTreeMap<&String, usize> = sizes.keys().map(|zone| (zone, 0)).collect();
     let open = |level: &BTreeMap<&String, usize>| sizes.iter().filter(|(z, n)| level[z] < **n).count();
-    let mut left = copies;
+    let mut left = replicas;
     while open(&level) > 0 && left >= open(&level) {
         left -= open(&level);
         level.iter_mut().filter(|(zone, count)| **count < sizes[**zone]).for_each(|(_, count)| *count += 1);
     }
     let most_in = |zone: &String| (shards * (level[zone] + 1).min(sizes[zone])).min(sizes[zone] * most);
     sizes.iter().all(|(zone, nodes)| shards * level[zone] <= nodes * most)
-        && sizes.keys().map(most_in).sum::<usize>() >= shards * copies
+        && sizes.keys().map(most_in).sum::<usize>() >= shards * replicas
 }
 
 pub(crate) fn any_zones() -> impl Strategy<Value = Vec<PlacementNode>> {
@@ -74,33 +74,33 @@ pub(crate) fn any_zones() -> impl Strategy<Value = Vec<PlacementNode>> {
 
 proptest! {
     #[test]
-    fn copies_spread_over_zones_with_the_lowest_highest_load(
-        shards in 1_u32..70, copies in 1_u32..8, nodes in any_zones()
+    fn replicas_spread_over_zones_with_the_lowest_highest_load(
+        shards in 1_u32..70, replicas in 1_u32..8, nodes in any_zones()
     ) {
-        let placed = place(shards, copies, &nodes).unwrap();
-        let copies = (copies as usize).min(nodes.len());
+        let placed = place(shards, replicas, &nodes).unwrap();
+        let replicas = (replicas as usize).min(nodes.len());
         let sizes = zone_sizes(&nodes);
         prop_assert_eq!(placed.len(), shards as usize);
         for shard in &placed {
             let names: BTreeSet<&NodeName> = shard.iter().map(|replica| &replica.node).collect();
-            prop_assert_eq!((shard.len(), names.len()), (copies, copies));
+            prop_assert_eq!((shard.len(), names.len()), (replicas, replicas));
             let held = count(shard.iter().map(|replica| zone(&nodes, replica)));
             for (poor, size) in &sizes {
                 let fewer = held.get(poor).copied().unwrap_or(0);
                 prop_assert!(fewer == *size || held.values().all(|more| *more <= fewer + 1), "{:?}", shard);
             }
         }
-        let highest = load(&nodes, &placed, copies).into_iter().max().unwrap();
-        prop_assert!(room(&sizes, shards as usize, copies, highest));
-        prop_assert!(!room(&sizes, shards as usize, copies, highest - 1), "{} is not the lowest", highest);
+        let highest = load(&nodes, &placed, replicas).into_iter().max().unwrap();
+        prop_assert!(room(&sizes, shards as usize, replicas, highest));
+        prop_assert!(!room(&sizes, shards as usize, replicas, highest - 1), "{} is not the lowest", highest);
     }
 
     #[test]
-    fn equal_zones_get_equal_numbers_of_copies_and_leaders(
-        shards in 1_u32..70, copies in 1_u32..8, zones in 1_usize..6, each in 1_usize..4
+    fn equal_zones_get_equal_numbers_of_replicas_and_leaders(
+        shards in 1_u32..70, replicas in 1_u32..8, zones in 1_usize..6, each in 1_usize..4
     ) {
         let nodes = in_zones((0..zones * each).map(|i| format!("z{}", i % zones)));
-        let placed = place(shards, copies, &nodes).unwrap();
+        let placed = place(shards, replicas, &nodes).unwrap();
         let all = load(&nodes, &placed, 7);
         prop_assert!(differ_by(&all) <= 1, "{:?}", all);
         prop_assert!(*all.iter().max().unwrap() == all.iter().sum::<usize>().div_ceil(nodes.len()));
@@ -114,11 +114,11 @@ proptest! {
     ) {
         let placed = place(16, 3, &nodes.0).unwrap();
         prop_assert_eq!(&placed, &place(16, 3, &nodes.1).unwrap());
-        prop_assert_eq!(clock_voters(3, &nodes.0, &placed), clock_voters(3, &nodes.1, &placed));
+        prop_assert_eq!(oracle_voters(3, &nodes.0, &placed), oracle_voters(3, &nodes.1, &placed));
     }
 }
 
-/// How many copies are on another node in the second plan.
+/// How many replicas are on another node in the second plan.
 fn moved(before: &[Vec<Replica>], after: &[Vec<Replica>]) -> usize {
     before.iter().zip(after).map(|(old, new)| new.iter().filter(|replica| !old.contains(replica)).count()).sum()
 }
@@ -154,21 +154,21 @@ fn golden_plans_never_change() {
         for (shard, replicas) in placed.iter().enumerate() {
             lines += &format!("{shard}: {}\n", names(replicas));
         }
-        lines += &format!("clock: {}\n\n", names(&clock_voters(copies, &nodes, &placed)));
+        lines += &format!("clock: {}\n\n", names(&oracle_voters(copies, &nodes, &placed)));
     }
     assert_eq!(lines, include_str!("../golden/plans.txt"), "now:\n{lines}");
 }
 
-/// The loss of any zone leaves a majority. So a zone with one node takes a copy of every shard, more than other nodes
+/// The loss of any zone leaves a majority. So a zone with one node takes a replica of every shard, more than other nodes
 /// hold.
 #[test]
 fn every_shard_survives_the_loss_of_any_zone() {
-    for (zones, copies) in [("abcccc", 3), ("aabbcc", 3), ("aabbcc", 5), ("abbbbcccc", 5), ("aaabbbccc", 7)] {
+    for (zones, replicas) in [("abcccc", 3), ("aabbcc", 3), ("aabbcc", 5), ("abbbbcccc", 5), ("aaabbbccc", 7)] {
         let nodes = in_zones(zones.chars().map(String::from));
-        for shard in place(16, copies, &nodes).unwrap() {
+        for shard in place(16, replicas, &nodes).unwrap() {
             let held = count(shard.iter().map(|replica| zone(&nodes, replica)));
             let lost = *held.values().max().unwrap();
-            assert!((shard.len() - lost) * 2 > shard.len(), "{copies} copies in zones {zones}: {held:?}");
+            assert!((shard.len() - lost) * 2 > shard.len(), "{replicas} copies in zones {zones}: {held:?}");
         }
     }
 }
@@ -181,14 +181,14 @@ fn three_nodes_lead_six_five_and_five_of_sixteen_shards() {
 }
 
 #[test]
-fn four_nodes_share_the_copies_of_sixteen_shards_equally() {
+fn four_nodes_share_the_replicas_of_sixteen_shards_equally() {
     let placed = place(16, 3, &nodes(4)).unwrap();
     assert_eq!(load(&nodes(4), &placed, 3), [12; 4]);
     assert_eq!(load(&nodes(4), &placed, 1), [4; 4]);
 }
 
 #[test]
-fn with_fewer_nodes_than_copies_each_node_has_all_shards() {
+fn with_fewer_nodes_than_replicas_each_node_has_all_shards() {
     for count in 1..=2 {
         let placed = place(16, 3, &nodes(count)).unwrap();
         assert!(placed.iter().all(|shard| shard.len() == count));
@@ -198,7 +198,7 @@ fn with_fewer_nodes_than_copies_each_node_has_all_shards() {
 #[test]
 fn placing_without_nodes_is_an_error() {
     assert_eq!(place(16, 3, &[]), Err(PlacementError::NoNodes));
-    assert_eq!(clock_voters(3, &[], &[]), []);
+    assert_eq!(oracle_voters(3, &[], &[]), []);
 }
 
 #[test]

@@ -1,11 +1,11 @@
-//! Moves of copies that even out the nodes, as few as possible. After each of them the cluster is better than before:
-//! first in its zones, then in the number of copies on each node, then in their bytes. So a plan ends, and no move is
+//! Moves of replicas that even out the nodes, as few as possible. After each of them the cluster is better than before:
+//! first in its zones, then in the number of replicas on each node, then in their bytes. So a plan ends, and no move is
 //! ever undone by the next plan.
 //!
 //! ```text
-//!  a shard has two copies more in one zone than in another ─► one of them goes there
-//!  a node has two copies more than another one ─────────────► one goes there, if need be along a path over other nodes
-//!  a node has much more bytes than another one ─────────────► a large copy goes there, and a small one comes back
+//!  a shard has two replicas more in one zone than in another ─► one of them goes there
+//!  a node has two replicas more than another one ─────────────► one goes there, if need be along a path over other nodes
+//!  a node has much more bytes than another one ───────────────► a large replica goes there, and a small one comes back
 //! ```
 //!
 //! A node that joins gets exactly its share, which is the least that has to move. `leaders.rs` evens out the preferred
@@ -21,27 +21,27 @@ use std::collections::{BTreeSet, VecDeque};
 /// A shard, as the planner has to know it.
 #[derive(Clone, Copy, Debug)]
 pub struct PlacedShard<'a> {
-    /// Its copies, the preferred leader first. A copy that moves counts where it will be.
+    /// Its replicas, the preferred leader first. A replica that moves counts where it will be.
     pub replicas: &'a [Replica],
     pub bytes: u64,
-    /// Another copy of it moves already.
+    /// Another replica of it moves already.
     pub is_moving: bool,
 }
 
-/// Why a copy is to move.
+/// Why a replica is to move.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reason {
-    /// Its zone has more copies of the shard than another one.
+    /// Its zone has more replicas of the shard than another one.
     Zones,
-    /// Copies on the two nodes.
+    /// Replicas on the two nodes.
     Copies { from: usize, to: usize },
     /// Bytes on the two nodes.
     Bytes { from: u64, to: u64 },
 }
 
-/// A copy that is to move to another node.
+/// A replica that is to move to another node.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct CopyMove {
+pub struct ReplicaMove {
     /// Index of the shard.
     pub shard: usize,
     pub from: Replica,
@@ -51,24 +51,29 @@ pub struct CopyMove {
 
 /// What limits a plan, beside the rules that always hold.
 pub struct Rules<'a> {
-    /// The copies of the clock group. One shard keeps copies on all of their nodes, so that the clock group has its
+    /// The replicas of the oracle. One shard keeps replicas on all of their nodes, so that the oracle has its
     /// majority as long as that shard.
     pub clock: &'a [Replica],
     /// Part by which the bytes of a node may be above the mean.
     pub bytes_threshold: f64,
-    /// Whether a shard may get a copy on a node.
+    /// Whether a shard may get a replica on a node.
     pub may_take: &'a dyn Fn(usize, &NodeName) -> bool,
 }
 
 /// The next moves, `most` at the most. Empty: the nodes are as even as zones and rules allow.
 #[must_use]
-pub fn rebalance(nodes: &[PlacementNode], shards: &[PlacedShard<'_>], rules: &Rules<'_>, most: usize) -> Vec<CopyMove> {
+pub fn rebalance(
+    nodes: &[PlacementNode],
+    shards: &[PlacedShard<'_>],
+    rules: &Rules<'_>,
+    most: usize,
+) -> Vec<ReplicaMove> {
     let roster = Roster::new(nodes);
     let mut planner = Planner::new(&roster, shards, rules);
     let mut moves = Vec::new();
     while moves.len() < most {
         let room = most - moves.len();
-        let next = planner.for_zones().or_else(|| planner.for_copies()).or_else(|| planner.for_bytes(room));
+        let next = planner.for_zones().or_else(|| planner.for_replicas()).or_else(|| planner.for_bytes(room));
         let Some(steps) = next else { break };
         for step in steps.into_iter().take(room) {
             moves.push(planner.carry_out(step));
@@ -77,7 +82,7 @@ pub fn rebalance(nodes: &[PlacementNode], shards: &[PlacedShard<'_>], rules: &Ru
     moves
 }
 
-/// A move of a copy of a shard, by the indexes of the shard and of the nodes.
+/// A move of a replica of a shard, by the indexes of the shard and of the nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Step {
     shard: usize,
@@ -90,7 +95,7 @@ struct Planner<'a> {
     roster: &'a Roster<'a>,
     shards: &'a [PlacedShard<'a>],
     rules: &'a Rules<'a>,
-    /// The nodes of the clock group.
+    /// The nodes of the oracle.
     clock: Vec<usize>,
     /// The nodes of each shard, that of the preferred leader first.
     held: Vec<Vec<usize>>,
@@ -112,14 +117,14 @@ impl<'a> Planner<'a> {
         Self { roster, shards, rules, clock: roster.indexes(rules.clock), held, on, bytes }
     }
 
-    fn carry_out(&mut self, step: Step) -> CopyMove {
+    fn carry_out(&mut self, step: Step) -> ReplicaMove {
         let Step { shard, from, to, reason } = step;
         self.held[shard].iter_mut().filter(|node| **node == from).for_each(|node| *node = to);
         self.on[from].remove(&shard);
         self.on[to].insert(shard);
         self.bytes[from] -= self.shards[shard].bytes;
         self.bytes[to] += self.shards[shard].bytes;
-        CopyMove { shard, from: self.roster.replica(from), to: self.roster.replica(to), reason }
+        ReplicaMove { shard, from: self.roster.replica(from), to: self.roster.replica(to), reason }
     }
 
     /// How many copies a shard has in the zone of a node.
@@ -127,7 +132,7 @@ impl<'a> Planner<'a> {
         self.held[shard].iter().filter(|other| self.roster.zone_of[**other] == self.roster.zone_of[node]).count()
     }
 
-    /// Whether a copy can move without making the zones of its shard more uneven.
+    /// Whether a replica can move without making the zones of its shard more uneven.
     fn can_move(&self, shard: usize, from: usize, to: usize) -> bool {
         !self.shards[shard].is_moving
             && !self.held[shard].contains(&to)
@@ -135,8 +140,8 @@ impl<'a> Planner<'a> {
             && (self.rules.may_take)(shard, &self.roster.nodes[to].name)
     }
 
-    /// The only shard that has copies on all nodes of the clock group.
-    fn beside_clock(&self) -> Option<usize> {
+    /// The only shard that has replicas on all nodes of the oracle.
+    fn beside_oracle(&self) -> Option<usize> {
         let has_all = |shard: &usize| self.clock.iter().all(|node| self.held[*shard].contains(node));
         let mut found = (0..self.shards.len()).filter(has_all);
         found.next().filter(|_| found.next().is_none() && !self.clock.is_empty())
@@ -147,7 +152,7 @@ impl<'a> Planner<'a> {
         (0..self.shards.len()).find_map(|shard| {
             let from = *self.held[shard].iter().max_by_key(|node| (self.near(shard, **node), load(**node)))?;
             let near = self.near(shard, from);
-            // Without two copies in one zone no other one can have two less.
+            // Without two replicas in one zone no other one can have two less.
             let free = (0..self.roster.nodes.len()).filter(|_| near > 1);
             let better = free.filter(|to| self.near(shard, *to) + 2 <= near && self.can_move(shard, from, *to));
             let to = better.min_by_key(|to| (self.near(shard, *to), load(*to)))?;
@@ -155,8 +160,8 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// Moves that take one copy from a node to another one that has at least two fewer.
-    fn for_copies(&self) -> Option<Vec<Step>> {
+    /// Moves that take one replica from a node to another one that has at least two fewer.
+    fn for_replicas(&self) -> Option<Vec<Step>> {
         let load = |node: usize| self.on[node].len();
         let fewest = (0..self.on.len()).map(load).min()?;
         let mut targets: Vec<usize> = (0..self.on.len()).collect();
@@ -166,7 +171,7 @@ impl<'a> Planner<'a> {
             return None;
         }
         sources.sort_by_key(|node| (Reverse(load(*node)), *node));
-        let kept = self.beside_clock();
+        let kept = self.beside_oracle();
         let direct = |from: usize| {
             let fewer = targets.iter().take_while(move |to| load(**to) + 2 <= load(from));
             fewer.copied().find_map(|to| {
@@ -188,8 +193,8 @@ impl<'a> Planner<'a> {
         movable.min_by_key(|shard| (is_led(*shard), apart.abs_diff(self.shards[*shard].bytes.saturating_mul(2))))
     }
 
-    /// Zones can forbid every direct move. Then copies of several shards move on by one node each, as in
-    /// `n1 ─shard 4─► n2 ─shard 9─► n3`. The last one comes first: so no node ever has more copies than before.
+    /// Zones can forbid every direct move. Then replicas of several shards move on by one node each, as in
+    /// `n1 ─shard 4─► n2 ─shard 9─► n3`. The last one comes first: so no node ever has more replicas than before.
     ///
     /// `sources` begins with the fullest node. What one of them cannot reach is out of reach for the later ones, too, by
     /// way of the same nodes: each node is looked at once.
@@ -226,8 +231,8 @@ impl<'a> Planner<'a> {
         None
     }
 
-    /// Takes bytes from the node that has the most, if that is worth the copying. No node gets more copies than it would
-    /// have in an even cluster: a copy goes to a node that has one fewer, or two nodes exchange copies.
+    /// Takes bytes from the node that has the most, if that is worth the copying. No node gets more replicas than it would
+    /// have in an even cluster: a replica goes to a node that has one fewer, or two nodes exchange replicas.
     fn for_bytes(&self, room: usize) -> Option<Vec<Step>> {
         let from = (0..self.bytes.len()).max_by_key(|node| (self.bytes[*node], Reverse(*node)))?;
         above_mean(&self.bytes).filter(|above| *above > self.rules.bytes_threshold)?;
@@ -237,7 +242,7 @@ impl<'a> Planner<'a> {
     }
 
     fn exchange(&self, from: usize, to: usize, room: usize) -> Option<Vec<Step>> {
-        let kept = self.beside_clock();
+        let kept = self.beside_oracle();
         let movable = |from: usize, to: usize| {
             let is_kept = move |shard: usize| kept == Some(shard) && self.clock.contains(&from);
             self.on[from].iter().copied().filter(move |shard| !is_kept(*shard) && self.can_move(*shard, from, to))

@@ -5,7 +5,7 @@
 
 use crate::place_test::{any_zones, count, differ_by, in_zones, load, nodes, room, zone, zone_sizes};
 use crate::{
-    CopyMove, PlacedShard, PlacementNode, Reason, Rules, clock_voters, even_leaders, imbalance, place, rebalance,
+    PlacedShard, PlacementNode, Reason, ReplicaMove, Rules, even_leaders, imbalance, oracle_voters, place, rebalance,
 };
 use phoenixmldb_types::NodeName;
 use phoenixmldb_types::shard_map::Replica;
@@ -34,22 +34,22 @@ impl Cluster {
         shards.map(|(replicas, bytes)| PlacedShard { replicas, bytes: *bytes, is_moving: false }).collect()
     }
 
-    fn plan(&self, most: usize) -> Vec<CopyMove> {
+    fn plan(&self, most: usize) -> Vec<ReplicaMove> {
         self.plan_with(most, &|_, _| true)
     }
 
-    fn plan_with(&self, most: usize, may_take: &dyn Fn(usize, &NodeName) -> bool) -> Vec<CopyMove> {
+    fn plan_with(&self, most: usize, may_take: &dyn Fn(usize, &NodeName) -> bool) -> Vec<ReplicaMove> {
         rebalance(&self.nodes, &self.placed(), &Rules { clock: &self.clock, bytes_threshold: 0.1, may_take }, most)
     }
 
-    fn carry_out(&mut self, CopyMove { shard, from, to, .. }: &CopyMove) {
+    fn carry_out(&mut self, ReplicaMove { shard, from, to, .. }: &ReplicaMove) {
         let copies = &mut self.shards[*shard];
         assert!(!copies.contains(to), "two copies on {}", to.node);
         *copies.iter_mut().find(|copy| *copy == from).unwrap() = to.clone();
     }
 
     /// Carries plans out, with at most `most` moves in each, until nothing is left to do. Returns all moves.
-    fn balance(&mut self, most: usize) -> Vec<CopyMove> {
+    fn balance(&mut self, most: usize) -> Vec<ReplicaMove> {
         let mut moves = Vec::new();
         loop {
             let next = self.plan(most);
@@ -64,30 +64,34 @@ impl Cluster {
     }
 
     fn even_out_leaders(&mut self) -> usize {
-        let refs: Vec<&[Replica]> = self.shards.iter().map(|copies| &copies[..]).collect();
+        let refs: Vec<&[Replica]> = self.shards.iter().map(|replicas| &replicas[..]).collect();
         let changed = even_leaders("", &self.nodes, &refs, &|_| false);
         let changes = changed.len();
-        changed.into_iter().for_each(|(shard, copies)| self.shards[shard] = copies);
+        changed.into_iter().for_each(|(shard, replicas)| self.shards[shard] = replicas);
         changes
     }
 
-    /// How unevenly the copies of each shard are spread over the zones.
+    /// How unevenly the replicas of each shard are spread over the zones.
     fn crowding(&self) -> Vec<usize> {
-        let squares = |copies: &Vec<Replica>| {
-            count(copies.iter().map(|copy| zone(&self.nodes, copy))).values().map(|copies| copies * copies).sum()
+        let squares = |replicas: &Vec<Replica>| {
+            count(replicas.iter().map(|replica| zone(&self.nodes, replica)))
+                .values()
+                .map(|replicas| replicas * replicas)
+                .sum()
         };
         self.shards.iter().map(squares).collect()
     }
 }
 
-/// Shards with copies on any nodes, which no planner has chosen.
-fn any_shards(nodes: &[PlacementNode], copies: usize, seeds: &[u64]) -> Vec<Vec<Replica>> {
+/// Shards with replicas on any nodes, which no planner has chosen.
+fn any_shards(nodes: &[PlacementNode], replicas: usize, seeds: &[u64]) -> Vec<Vec<Replica>> {
     let all: Vec<Replica> =
         nodes.iter().map(|node| Replica { node: node.name.clone(), raft_id: node.raft_id }).collect();
     let chosen = |seed: &u64| {
         let mut shard = all.clone();
-        shard.sort_by_key(|copy| seed.wrapping_mul(copy.raft_id.0 * 2 + 1).rotate_left(17).wrapping_mul(seed | 1));
-        shard.truncate(copies);
+        shard
+            .sort_by_key(|replica| seed.wrapping_mul(replica.raft_id.0 * 2 + 1).rotate_left(17).wrapping_mul(seed | 1));
+        shard.truncate(replicas);
         shard
     };
     seeds.iter().map(chosen).collect()
@@ -96,10 +100,10 @@ fn any_shards(nodes: &[PlacementNode], copies: usize, seeds: &[u64]) -> Vec<Vec<
 proptest! {
     #[test]
     fn plans_end_as_even_as_zones_allow_and_make_no_zone_worse(
-        nodes in any_zones(), copies in 1_usize..6, seeds in prop::collection::vec(any::<u64>(), 1..40), most in 1_usize..9
+        nodes in any_zones(), replicas in 1_usize..6, seeds in prop::collection::vec(any::<u64>(), 1..40), most in 1_usize..9
     ) {
-        let copies = copies.min(nodes.len());
-        let mut cluster = Cluster::new(nodes.clone(), any_shards(&nodes, copies, &seeds));
+        let replicas = replicas.min(nodes.len());
+        let mut cluster = Cluster::new(nodes.clone(), any_shards(&nodes, replicas, &seeds));
         let mut crowding = cluster.crowding();
         loop {
             let next = cluster.plan(most);
@@ -115,33 +119,33 @@ proptest! {
         }
         let sizes = zone_sizes(&nodes);
         for shard in &cluster.shards {
-            let held = count(shard.iter().map(|copy| zone(&nodes, copy)));
+            let held = count(shard.iter().map(|replica| zone(&nodes, replica)));
             for (poor, size) in &sizes {
                 let fewer = held.get(poor).copied().unwrap_or(0);
                 prop_assert!(fewer == *size || held.values().all(|more| *more <= fewer + 1), "{:?}", shard);
             }
         }
-        let highest = load(&nodes, &cluster.shards, copies).into_iter().max().unwrap();
-        prop_assert!(!room(&sizes, seeds.len(), copies, highest - 1), "{} is not the lowest", highest);
+        let highest = load(&nodes, &cluster.shards, replicas).into_iter().max().unwrap();
+        prop_assert!(!room(&sizes, seeds.len(), replicas, highest - 1), "{} is not the lowest", highest);
     }
 
     #[test]
-    fn equal_zones_end_with_equal_numbers_of_copies_and_leaders(
-        zones in 1_usize..6, each in 1_usize..4, copies in 1_usize..6, seeds in prop::collection::vec(any::<u64>(), 1..40)
+    fn equal_zones_end_with_equal_numbers_of_replicas_and_leaders(
+        zones in 1_usize..6, each in 1_usize..4, replicas in 1_usize..6, seeds in prop::collection::vec(any::<u64>(), 1..40)
     ) {
         let nodes = in_zones((0..zones * each).map(|i| format!("z{}", i % zones)));
-        let copies = copies.min(nodes.len());
-        let mut cluster = Cluster::new(nodes.clone(), any_shards(&nodes, copies, &seeds));
+        let replicas = replicas.min(nodes.len());
+        let mut cluster = Cluster::new(nodes.clone(), any_shards(&nodes, replicas, &seeds));
         cluster.balance(4);
         cluster.even_out_leaders();
-        prop_assert!(differ_by(&load(&nodes, &cluster.shards, copies)) <= 1);
+        prop_assert!(differ_by(&load(&nodes, &cluster.shards, replicas)) <= 1);
         prop_assert!(differ_by(&load(&nodes, &cluster.shards, 1)) <= 1);
     }
 
     #[test]
-    fn a_new_cluster_has_nothing_to_move(nodes in any_zones(), copies in 1_u32..6, shards in 1_u32..40) {
-        let placed = place(shards, copies, &nodes).unwrap();
-        let clock = clock_voters(copies, &nodes, &placed);
+    fn a_new_cluster_has_nothing_to_move(nodes in any_zones(), replicas in 1_u32..6, shards in 1_u32..40) {
+        let placed = place(shards, replicas, &nodes).unwrap();
+        let clock = oracle_voters(replicas, &nodes, &placed);
         let mut cluster = Cluster { clock, ..Cluster::new(nodes, placed) };
         prop_assert_eq!(cluster.plan(9), []);
         prop_assert_eq!(cluster.even_out_leaders(), 0);
@@ -150,11 +154,11 @@ proptest! {
     /// Every other plan that ends as even has at least as many moves.
     #[test]
     fn a_node_that_joins_gets_its_share_and_nothing_else_moves(
-        before in 1_usize..9, copies in 1_u32..6, shards in 1_u32..60, most in 1_usize..9
+        before in 1_usize..9, replicas in 1_u32..6, shards in 1_u32..60, most in 1_usize..9
     ) {
         let all = nodes(before + 1);
-        let placed = place(shards, copies, &all[..before]).unwrap();
-        let clock = clock_voters(copies, &all[..before], &placed);
+        let placed = place(shards, replicas, &all[..before]).unwrap();
+        let clock = oracle_voters(replicas, &all[..before], &placed);
         let total: usize = placed.iter().map(Vec::len).sum();
         let mut cluster = Cluster { clock, ..Cluster::new(all.clone(), placed) };
         let moves = cluster.balance(most);
@@ -164,9 +168,9 @@ proptest! {
         cluster.even_out_leaders();
         prop_assert!(differ_by(&load(&all, &cluster.shards, 1)) <= 1);
         let clock = &cluster.clock;
-        let has_all = |shard: &&Vec<Replica>| clock.iter().all(|copy| shard.contains(copy));
-        // With one copy of each shard the clock group has more copies than any shard.
-        prop_assert!(copies < 3 || cluster.shards.iter().any(|shard| has_all(&shard)), "{:?}", clock);
+        let has_all = |shard: &&Vec<Replica>| clock.iter().all(|replica| shard.contains(replica));
+        // With one replica of each shard the oracle has more replicas than any shard.
+        prop_assert!(replicas < 3 || cluster.shards.iter().any(|shard| has_all(&shard)), "{:?}", clock);
     }
 
     #[test]
@@ -185,7 +189,7 @@ proptest! {
 }
 
 #[test]
-fn four_nodes_end_with_twelve_copies_and_four_leaders_each() {
+fn four_nodes_end_with_twelve_replicas_and_four_leaders_each() {
     let all = nodes(4);
     let mut cluster = Cluster::new(all.clone(), place(16, 3, &all[..3]).unwrap());
     let before = imbalance(&all, &cluster.placed());
@@ -206,7 +210,7 @@ fn an_empty_node_shows_in_a_large_cluster() {
 }
 
 #[test]
-fn a_node_in_a_new_zone_gets_a_copy_of_every_shard() {
+fn a_node_in_a_new_zone_gets_a_replica_of_every_shard() {
     let all = in_zones(["a", "a", "a", "b"]);
     let mut cluster = Cluster::new(all.clone(), place(8, 3, &all[..3]).unwrap());
     let moves = cluster.balance(4);
@@ -218,14 +222,14 @@ fn a_node_in_a_new_zone_gets_a_copy_of_every_shard() {
 #[test]
 fn large_shards_move_only_if_that_is_worth_it() {
     let all = nodes(2);
-    let copy = |node: usize| vec![Replica { node: all[node].name.clone(), raft_id: all[node].raft_id }];
-    let mut cluster = Cluster::new(all.clone(), [0, 0, 1, 1].map(copy).to_vec());
+    let replica = |node: usize| vec![Replica { node: all[node].name.clone(), raft_id: all[node].raft_id }];
+    let mut cluster = Cluster::new(all.clone(), [0, 0, 1, 1].map(replica).to_vec());
     cluster.bytes = [30, 20, 1, 1].map(|gib| gib * GIB).to_vec();
     let moves = cluster.balance(2);
     assert_eq!(moves.iter().map(|one| one.shard).collect::<Vec<_>>(), [1, 2]);
     assert_eq!(moves[0].reason, Reason::Bytes { from: 50 * GIB, to: 2 * GIB });
     cluster.bytes = [300, 200, 10, 10].map(|kib| kib << 10).to_vec();
-    cluster.shards = [0, 0, 1, 1].map(copy).to_vec();
+    cluster.shards = [0, 0, 1, 1].map(replica).to_vec();
     assert_eq!(cluster.plan(2), [], "small shards differ by chance");
 }
 

@@ -1,30 +1,30 @@
-//! New copies for those on nodes that are lost or being removed.
+//! New replicas for those on nodes that are lost or being removed.
 
 use crate::roster::{PlacementNode, Roster};
 use phoenixmldb_types::shard_map::Replica;
 
-/// A new copy of a group for an old one.
+/// A new replica of a group for an old one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Replacement {
     /// Index of the group in `placed`.
     pub group: usize,
     pub from: Replica,
-    /// All copies of the group: the preferred leader first, the old copy last.
+    /// All replicas of the group: the preferred leader first, the old replica last.
     pub replicas: Vec<Replica>,
 }
 
-/// The new copies, and the groups whose copy has no place to go to.
+/// The new replicas, and the groups whose replica has no place to go to.
 #[derive(Default)]
 struct Plan {
     replacements: Vec<Replacement>,
     without_place: Vec<usize>,
 }
 
-/// Replaces copies for which `is_to_go` is true: at most `most` of them, and one per group. `nodes` are those that can
-/// take copies. `clock` is the index of the clock group in `placed`, behind all shards; its copies move to nodes that
+/// Replaces replicas for which `is_to_go` is true: at most `most` of them, and one per group. `nodes` are those that can
+/// take replicas. `clock` is the index of the oracle in `placed`, behind all shards; its replicas move to nodes that
 /// hold shards, if possible.
 ///
-/// A copy stays where it is as long as no node can take it. If it was the preferred leader, the copy whose node leads
+/// A replica stays where it is as long as no node can take it. If it was the preferred leader, the replica whose node leads
 /// the fewest groups takes its place.
 #[must_use]
 pub fn repair(
@@ -37,8 +37,8 @@ pub fn repair(
     plan(nodes, placed, clock, is_to_go, most).replacements
 }
 
-/// The groups with a copy that is to go and that [`repair`] leaves where it is, by their index in `placed`: each of the nodes
-/// has a copy of them already.
+/// The groups with a replica that is to go and that [`repair`] leaves where it is, by their index in `placed`: each of the nodes
+/// has a replica of them already.
 #[must_use]
 pub fn without_place(
     nodes: &[PlacementNode],
@@ -69,7 +69,7 @@ fn plan(
     for (group, copies) in placed.iter().enumerate() {
         let Some(from) = copies.iter().find(|copy| is_to_go(group, copy)) else { continue };
         let held: Vec<usize> = copies.iter().filter_map(index).collect();
-        let beside_shards = (clock == Some(group)).then(|| roster.best_for_clock(&held, &shards)).flatten();
+        let beside_shards = (clock == Some(group)).then(|| roster.best_for_oracle(&held, &shards)).flatten();
         let Some(best) = beside_shards.or_else(|| roster.best(&held, &load)) else {
             without_place.push(group);
             continue;
@@ -100,7 +100,7 @@ mod tests {
     use phoenixmldb_types::NodeName;
     use std::collections::BTreeSet;
 
-    /// Calls [`repair`] until nothing changes, with at most `most` copies in each step.
+    /// Calls [`repair`] until nothing changes, with at most `most` replicas in each step.
     fn repaired(placed: &[Vec<Replica>], all: &[PlacementNode], lost: &str, most: usize) -> Vec<Vec<Replica>> {
         let mut placed = placed.to_vec();
         let others: Vec<PlacementNode> = all.iter().filter(|node| node.name.as_str() != lost).cloned().collect();
@@ -124,43 +124,43 @@ mod tests {
     }
 
     #[test]
-    fn the_other_nodes_share_the_copies_of_a_lost_node() {
+    fn the_other_nodes_share_the_replicas_of_a_lost_node() {
         let all = in_zones([""; 5]);
         let placed = crate::place(16, 3, &all).unwrap();
         let repaired = repaired(&placed, &all, "node3", 4);
         let count = |of: &dyn Fn(&Vec<Replica>, &NodeName) -> bool| {
-            let held = all.iter().map(|node| repaired.iter().filter(|copies| of(copies, &node.name)).count());
+            let held = all.iter().map(|node| repaired.iter().filter(|replicas| of(replicas, &node.name)).count());
             held.collect::<Vec<_>>()
         };
-        assert_eq!(count(&|copies, name| copies.iter().any(|copy| copy.node == *name)), [12, 12, 0, 12, 12]);
-        let leaders = count(&|copies, name| copies[0].node == *name);
+        assert_eq!(count(&|replicas, name| replicas.iter().any(|replica| replica.node == *name)), [12, 12, 0, 12, 12]);
+        let leaders = count(&|replicas, name| replicas[0].node == *name);
         assert!(leaders[2] == 0 && leaders.iter().all(|led| *led <= 5), "{leaders:?}");
     }
 
     #[test]
-    fn a_new_copy_goes_to_the_zone_that_lost_one() {
+    fn a_new_replica_goes_to_the_zone_that_lost_one() {
         let all = in_zones(["a", "a", "b", "b", "c", "c"]);
         let placed = crate::place(12, 3, &all).unwrap();
-        for copies in repaired(&placed, &all, "node5", 12) {
-            let zones: BTreeSet<u64> = copies.iter().map(|copy| (copy.raft_id.0 - 1) / 2).collect();
-            assert_eq!(zones.len(), 3, "{copies:?}");
+        for replicas in repaired(&placed, &all, "node5", 12) {
+            let zones: BTreeSet<u64> = replicas.iter().map(|replica| (replica.raft_id.0 - 1) / 2).collect();
+            assert_eq!(zones.len(), 3, "{replicas:?}");
         }
     }
 
     #[test]
-    fn the_clock_group_stays_on_nodes_with_shards() {
+    fn the_oracle_stays_on_nodes_with_shards() {
         let all = in_zones([""; 6]);
-        // The first four nodes hold all shards. The copy of the clock group on the fourth is replaced.
+        // The first four nodes hold all shards. The replica of the oracle on the fourth is replaced.
         let placed = crate::place(8, 3, &all[..4]).unwrap();
         let clock: Vec<Replica> = [0, 1, 3].map(|node| Roster::new(&all).replica(node)).to_vec();
-        let groups: Vec<&[Replica]> = placed.iter().map(|copies| &copies[..]).chain([&clock[..]]).collect();
-        let step = repair(&all, &groups, Some(8), &|group, copy| group == 8 && copy.node.as_str() == "node4", 9);
-        let names: Vec<&str> = step[0].replicas.iter().map(|copy| copy.node.as_str()).collect();
+        let groups: Vec<&[Replica]> = placed.iter().map(|replicas| &replicas[..]).chain([&clock[..]]).collect();
+        let step = repair(&all, &groups, Some(8), &|group, replica| group == 8 && replica.node.as_str() == "node4", 9);
+        let names: Vec<&str> = step[0].replicas.iter().map(|replica| replica.node.as_str()).collect();
         assert_eq!(names, ["node1", "node2", "node3", "node4"]);
     }
 
     #[test]
-    fn copies_stay_while_no_node_can_take_them() {
+    fn replicas_stay_while_no_node_can_take_them() {
         let all = in_zones([""; 3]);
         let placed = crate::place(4, 3, &all).unwrap();
         assert_eq!(repaired(&placed, &all, "node3", 12), placed);

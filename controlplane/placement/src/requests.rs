@@ -1,5 +1,5 @@
 //! Leaderships that move because some shards get more requests than others. The leader of a shard answers its reads and writes, so
-//! no copy has to move for that.
+//! no replica has to move for that.
 //!
 //! ```text
 //!  a node gets many more requests than the mean ─► one of its leaderships goes to a node that leads one shard fewer,
@@ -14,7 +14,7 @@ use phoenixmldb_types::shard_map::Replica;
 
 /// The shards with their requests, as the planner has to know them.
 pub struct Requests<'a> {
-    /// The copies of each shard, the preferred leader first.
+    /// The replicas of each shard, the preferred leader first.
     pub placed: &'a [&'a [Replica]],
     /// Of each shard, over a time that is long against a move.
     pub per_s: &'a [f64],
@@ -27,7 +27,7 @@ pub struct Requests<'a> {
 /// Leaderships that relieve the busiest node.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Relief {
-    /// One or two shards with their copies, the new leader first.
+    /// One or two shards with their replicas, the new leader first.
     pub shards: Vec<(usize, Vec<Replica>)>,
     /// Requests per second of the two nodes, before.
     pub from_per_s: f64,

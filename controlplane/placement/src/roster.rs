@@ -1,4 +1,4 @@
-//! The data nodes that copies can be placed on, sorted by name and grouped by zone.
+//! The data nodes that replicas can be placed on, sorted by name and grouped by zone.
 //!
 //! The other files refer to nodes and zones by their index in the [`Roster`]. A node whose zone is unknown is a zone of
 //! its own: nothing is known that could take it down together with another node.
@@ -59,18 +59,18 @@ impl<'a> Roster<'a> {
         held.iter().filter(|other| self.zone_of[**other] == self.zone_of[node]).count()
     }
 
-    /// The best node for one more copy of a group that has copies on the nodes `held`: one in the zone with the fewest
-    /// copies of this group, and among these the one with the fewest copies of all groups (`load`). `None`: the group
-    /// has a copy on every node.
+    /// The best node for one more replica of a group that has replicas on the nodes `held`: one in the zone with the fewest
+    /// replicas of this group, and among these the one with the fewest replicas of all groups (`load`). `None`: the group
+    /// has a replica on every node.
     pub(crate) fn best(&self, held: &[usize], load: &[usize]) -> Option<usize> {
         let free = (0..self.nodes.len()).filter(|node| !held.contains(node));
         free.min_by_key(|node| (self.near(*node, held), load[*node], *node))
     }
 
-    /// The best node for one more copy of the clock group, which has copies on the nodes `held`. If possible the node
-    /// shares a shard with all of them; then it is in a zone with few of them. `None`: no other node has a copy of a
+    /// The best node for one more replica of the oracle, which has replicas on the nodes `held`. If possible the node
+    /// shares a shard with all of them; then it is in a zone with few of them. `None`: no other node has a replica of a
     /// shard.
-    pub(crate) fn best_for_clock(&self, held: &[usize], shards: &[Vec<usize>]) -> Option<usize> {
+    pub(crate) fn best_for_oracle(&self, held: &[usize], shards: &[Vec<usize>]) -> Option<usize> {
         let with_all = |node: usize| {
             let is_with_all = |shard: &&Vec<usize>| shard.contains(&node) && held.iter().all(|one| shard.contains(one));
             shards.iter().filter(is_with_all).count()
@@ -83,9 +83,9 @@ impl<'a> Roster<'a> {
         (0..self.nodes.len()).filter(holds).max_by_key(order)
     }
 
-    /// The indexes of the nodes that have these copies, without unknown nodes.
-    pub(crate) fn indexes(&self, copies: &[Replica]) -> Vec<usize> {
-        copies.iter().filter_map(|copy| self.nodes.iter().position(|node| node.name == copy.node)).collect()
+    /// The indexes of the nodes that have these replicas, without unknown nodes.
+    pub(crate) fn indexes(&self, replicas: &[Replica]) -> Vec<usize> {
+        replicas.iter().filter_map(|replica| self.nodes.iter().position(|node| node.name == replica.node)).collect()
     }
 
     pub(crate) fn replica(&self, node: usize) -> Replica {

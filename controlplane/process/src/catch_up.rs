@@ -113,7 +113,7 @@ mod tests {
     fn outcomes<const N: usize>(checks: [(u64, Option<u64>); N]) -> [bool; N] {
         let mut progress = Progress::default();
         checks.map(|(applied, leader_commit)| {
-            progress.check(GroupId::CLOCK, Position { applied, leader_commit }).is_none()
+            progress.check(GroupId::ORACLE, Position { applied, leader_commit }).is_none()
         })
     }
 

@@ -569,7 +569,7 @@ impl Process {
         let controller = controller.clone();
         tokio::spawn(incidents.supervise("controller", link.map(), move |map| controller.clone().run(map)));
 
-        groups.serve_clock(self.clock.clone());
+        groups.serve_oracle(self.clock.clone());
         let clock = self.clock.clone();
         let map = link.map();
         let compare = move |groups: Weak<Groups>| {

@@ -256,7 +256,7 @@ fn leader_changed(state: &mut ClusterState, change: &LeaderChange, now_ms: u64) 
     state.record(now_ms, level, &subject(*group), &format!("leader {from}→{leader} in term {term}{why}"), "raft");
 }
 
-/// Records whether the copies of a shard differ. Each change of that is one event. Unknown shards are left out.
+/// Records whether the replicas of a shard differ. Each change of that is one event. Unknown shards are left out.
 fn shard_checked(state: &mut ClusterState, finding: &Finding, now_ms: u64) {
     let Finding { shard, difference } = finding;
     let subject = format!("shard {shard}");

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Whether copies and leaders move in order to even out the nodes.
+/// Whether replicas and leaders move in order to even out the nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Balancing {
@@ -11,7 +11,7 @@ pub enum Balancing {
     Automatic,
     /// It goes on until nothing is left to do, whoever leads the control group.
     Running {
-        /// Most copies that move at a time. 0: only each node has a limit.
+        /// Most replicas that move at a time. 0: only each node has a limit.
         moves_max: u32,
     },
     /// Nothing begins until an operator resumes it.

@@ -50,14 +50,14 @@ pub struct NodeRecord {
     /// Start of this state, in milliseconds since 1970.
     #[serde(default)]
     pub state_since_ms: u64,
-    /// The node is being removed: its copies move to other nodes first.
+    /// The node is being removed: its replicas move to other nodes first.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub draining: bool,
     /// Meaningful only while the node is draining. `None`: only an event tells how that began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removal: Option<Removal>,
     /// Since when the node is in maintenance, in milliseconds since 1970. Others lead what it would lead, and it gets no
-    /// new copies.
+    /// new replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance_since_ms: Option<u64>,
 }
@@ -80,12 +80,12 @@ pub struct Leading {
     pub term: u64,
 }
 
-/// A copy of a group that moves from one node to another.
+/// A replica of a group that moves from one node to another.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Move {
-    /// The old copy. It votes until the group has agreed on members without it.
+    /// The old replica. It votes until the group has agreed on members without it.
     pub from: Replica,
-    /// The new copy. `None`: the group gets none for the old one.
+    /// The new replica. `None`: the group gets none for the old one.
     pub to: Option<Replica>,
     /// Start of the move, in milliseconds since 1970.
     pub since_ms: u64,
@@ -118,7 +118,7 @@ fn is_idle(splitting: &Splitting) -> bool {
     *splitting == Splitting::default()
 }
 
-/// The copies of a shard differ.
+/// The replicas of a shard differ.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Inconsistency {
     /// How they differ, in words.
@@ -167,7 +167,7 @@ pub struct ClusterState {
     #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
     pub calls: VecDeque<(CallId, Outcome)>,
     pub shards: ShardMap,
-    /// Copies that move, by group.
+    /// Replicas that move, by group.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub moves: BTreeMap<GroupId, Move>,
     #[serde(default, skip_serializing_if = "is_idle")]
@@ -176,10 +176,10 @@ pub struct ClusterState {
     /// heartbeats.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub leaders: BTreeMap<GroupId, Leading>,
-    /// Shards whose copies differed when they were last compared.
+    /// Shards whose replicas differed when they were last compared.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub inconsistent: BTreeMap<ShardId, Inconsistency>,
-    /// Whether copies and leaders move in order to even out the nodes.
+    /// Whether replicas and leaders move in order to even out the nodes.
     #[serde(default, skip_serializing_if = "Balancing::is_automatic")]
     pub balancing: Balancing,
     /// Shards whose preferred leader an operator has chosen, and until when it stays, in milliseconds since 1970.
@@ -310,7 +310,7 @@ impl ClusterState {
     }
 
     /// Data nodes to wait for before shards are placed: the number that was set, else the first members with a data
-    /// role, else as many as there are copies.
+    /// role, else as many as there are replicas.
     #[must_use]
     pub fn expected_data_nodes(&self, founders_with_data: u32) -> u32 {
         match (self.settings.expect_data_nodes, founders_with_data) {
@@ -326,15 +326,15 @@ impl ClusterState {
         self.nodes.get(node).is_some_and(|record| record.maintenance_since_ms.is_some())
     }
 
-    /// Whether the node has copies of shards or of the clock group.
+    /// Whether the node has replicas of shards or of the oracle.
     #[must_use]
-    pub fn holds_copies(&self, node: &NodeName) -> bool {
-        self.copies_on(node) > 0
+    pub fn holds_replicas(&self, node: &NodeName) -> bool {
+        self.replicas_on(node) > 0
     }
 
-    /// Number of copies on the node, of shards and of the clock group.
+    /// Number of replicas on the node, of shards and of the oracle.
     #[must_use]
-    pub fn copies_on(&self, node: &NodeName) -> usize {
+    pub fn replicas_on(&self, node: &NodeName) -> usize {
         self.replicas().filter(|replica| replica.node == *node).count()
     }
 
@@ -342,10 +342,10 @@ impl ClusterState {
         self.shards.groups().flat_map(|(_, replicas)| replicas)
     }
 
-    /// The copies that are to vote in a group: all but an old one that moves away.
+    /// The replicas that are to vote in a group: all but an old one that moves away.
     pub fn voters(&self, group: GroupId) -> impl Iterator<Item = &Replica> {
         let goes = self.moves.get(&group).map(|known| &known.from);
-        self.shards.copies(group).iter().filter(move |replica| Some(*replica) != goes)
+        self.shards.replicas_of(group).iter().filter(move |replica| Some(*replica) != goes)
     }
 
     /// Whether the preferred leader of a shard has to stay, because an operator has chosen it.
@@ -404,7 +404,7 @@ impl ClusterState {
         }
         self.shards.check()?;
         if self.shards.is_formed() == self.shards.clock.is_empty() {
-            return Err("the shards and the clock group must be placed together".to_owned());
+            return Err("the shards and the timestamp oracle must be placed together".to_owned());
         }
         for replica in self.replicas() {
             let known = self.nodes.get(&replica.node).map(|record| &record.node);
@@ -413,8 +413,8 @@ impl ClusterState {
             }
         }
         for (group, Move { from, to, .. }) in &self.moves {
-            let copies = self.shards.copies(*group);
-            if Some(from) == to.as_ref() || !to.iter().chain([from]).all(|replica| copies.contains(replica)) {
+            let replicas = self.shards.replicas_of(*group);
+            if Some(from) == to.as_ref() || !to.iter().chain([from]).all(|replica| replicas.contains(replica)) {
                 return Err(format!("{group} has a move between replicas that it does not have"));
             }
         }

@@ -32,9 +32,9 @@ pub enum Command {
     Register { node: MapNode, version: String, now_ms: u64 },
     /// Places all shards. Happens once.
     Place {
-        /// Copies by shard number, the preferred leader first.
+        /// Replicas by shard number, the preferred leader first.
         shards: Vec<Vec<Replica>>,
-        /// Voting copies of the clock group.
+        /// Voting replicas of the oracle.
         clock: Vec<Replica>,
         now_ms: u64,
     },
@@ -90,23 +90,23 @@ pub enum Command {
     },
     /// Reserves a name for a node that will join. Refused when a member has the name.
     Announce { node: NodeName, now_ms: u64 },
-    /// The result of comparing the copies of shards. It is remembered until a later comparison finds something else.
+    /// The result of comparing the replicas of shards. It is remembered until a later comparison finds something else.
     ShardsChecked {
         /// One for each shard that was compared.
         findings: Vec<Finding>,
         now_ms: u64,
     },
-    /// Gives shards and the clock group more copies, or shards another preferred leader. Takes no copy away.
+    /// Gives shards and the oracle more replicas, or shards another preferred leader. Takes no replica away.
     Arrange {
-        /// The shards that change, with all their copies.
+        /// The shards that change, with all their replicas.
         shards: Vec<Arrangement>,
-        /// All voting copies of the clock group; empty when they stay as they are.
+        /// All voting replicas of the oracle; empty when they stay as they are.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         clock: Vec<Replica>,
         now_ms: u64,
     },
-    /// Begins to move copies. The map has the new copy from now on, and the old one until [`Command::EndMove`]. A group
-    /// moves one copy at a time; a move that has not ended can be turned back.
+    /// Begins to move replicas. The map has the new replica from now on, and the old one until [`Command::EndMove`]. A group
+    /// moves one replica at a time; a move that has not ended can be turned back.
     BeginMoves {
         /// One for each group.
         moves: Vec<Relocation>,
@@ -114,11 +114,11 @@ pub enum Command {
         reason: String,
         now_ms: u64,
     },
-    /// The group has agreed on members without the old copy, so that the map loses it too.
+    /// The group has agreed on members without the old replica, so that the map loses it too.
     EndMove { group: GroupId, from: Replica, now_ms: u64 },
-    /// A data node is to be removed once other nodes have its copies; or is to stay after all.
+    /// A data node is to be removed once other nodes have its replicas; or is to stay after all.
     SetDraining { node: NodeName, draining: bool, now_ms: u64 },
-    /// Removes a node that holds no copies, or releases a name that was reserved. The disk of a removed node may not
+    /// Removes a node that holds no replicas, or releases a name that was reserved. The disk of a removed node may not
     /// come back.
     Forget { node: NodeName, now_ms: u64 },
     /// Begins, ends, pauses or resumes the balancing of the nodes.
@@ -169,7 +169,7 @@ pub enum Command {
     RecordBackup { backup: Backup, now_ms: u64 },
     /// Restarts shards as [`Command::RecordLoss`] does, without recording the loss. It occurs only in old logs.
     AcceptDataLoss {
-        /// With one copy each: one that is left, or an empty one.
+        /// With one replica each: one that is left, or an empty one.
         shards: Vec<Arrangement>,
         now_ms: u64,
     },
@@ -317,7 +317,7 @@ pub struct Backup {
     pub bytes: u64,
 }
 
-/// All copies that a shard is to have.
+/// All replicas that a shard is to have.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Arrangement {
     pub shard: ShardId,
@@ -325,20 +325,20 @@ pub struct Arrangement {
     pub replicas: Vec<Replica>,
 }
 
-/// A group loses one copy, and may get another one for it.
+/// A group loses one replica, and may get another one for it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Relocation {
     pub group: GroupId,
     pub from: Replica,
-    /// All copies of the group from now on: the preferred leader first, the old copy last.
+    /// All replicas of the group from now on: the preferred leader first, the old replica last.
     pub replicas: Vec<Replica>,
 }
 
-/// The result of comparing the copies of a shard.
+/// The result of comparing the replicas of a shard.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Finding {
     pub shard: ShardId,
-    /// How the copies differ, in words; empty when they are equal.
+    /// How the replicas differ, in words; empty when they are equal.
     pub difference: String,
 }
 

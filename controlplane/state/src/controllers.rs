@@ -1,7 +1,7 @@
 //! Commands about the nodes that vote in the control group.
 //!
 //! The state says who is to vote, and the group agrees on who does. A node that gets a vote is written down first, so that it
-//! opens its copy of the group. A node that loses its vote is written down last, because it then deletes its copy.
+//! opens its replica of the group. A node that loses its vote is written down last, because it then deletes its replica.
 
 use crate::cluster::ClusterState;
 use crate::migrations::Rules;

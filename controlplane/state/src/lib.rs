@@ -9,8 +9,8 @@
 //! | replicated, here | observed, in the control leader's memory |
 //! |---|---|
 //! | cluster id, incarnation, settings | heartbeats |
-//! | nodes, containers, shard map with epochs, copies that move | load, lag, who leads which shard, who votes there |
-//! | events, which nodes are down, the last known leader of each group, shards whose copies differ | |
+//! | nodes, containers, shard map with epochs, replicas that move | load, lag, who leads which shard, who votes there |
+//! | events, which nodes are down, the last known leader of each group, shards whose replicas differ | |
 //! | whether the nodes are being evened out, and leaders that have to stay | which moves have failed |
 //! | users, roles and keys | |
 //!
@@ -18,9 +18,9 @@
 //! |---|---|
 //! | [`command`], [`outcome`], [`refusal`] | log entries, their results, and why one changed nothing |
 //! | [`apply`](mod@apply) | carries out a command; containers, leaders, settings |
-//! | `nodes`, `placing`, `moving` | commands about nodes, about where copies are, and about copies that move |
+//! | `nodes`, `placing`, `moving` | commands about nodes, about where replicas are, and about replicas that move |
 //! | `splitting`, `split_goal` | commands that split shards; which splits lead to what an operator has asked for |
-//! | `lost_disks` | what a lost disk is called until its copies are made again |
+//! | `lost_disks` | what a lost disk is called until its replicas are made again |
 //! | `controllers` | commands about who votes in the control group |
 //! | `balancing` | commands about evening out the nodes |
 //! | `certificates` | commands about how closed the cluster is, and whose certificates count |

@@ -1,4 +1,4 @@
-//! Lost disks stay in the state under other names until their copies are made again: `node3-old` for a disk of `node3`. Where
+//! Lost disks stay in the state under other names until their replicas are made again: `node3-old` for a disk of `node3`. Where
 //! nothing is left to make them from, a shard goes on with what there is.
 
 use crate::cluster::{ClusterState, subject};
@@ -47,7 +47,7 @@ impl ClusterState {
     }
 }
 
-/// Leaves each of these shards with a single copy.
+/// Leaves each of these shards with a single replica.
 pub(crate) fn restart_shards(
     state: &mut ClusterState,
     shards: &[Arrangement],
@@ -66,14 +66,15 @@ pub(crate) fn restart_shards(
         state.shards.begin_timeline(now_ms);
     }
     for Arrangement { shard, replicas } in shards {
-        let Some(copy) = replicas.first() else { continue };
+        let Some(replica) = replicas.first() else { continue };
         let group = GroupId::shard(*shard);
-        let (left, lost): (Vec<_>, Vec<_>) = state.shards.copies(group).iter().partition(|known| *known == copy);
+        let (left, lost): (Vec<_>, Vec<_>) =
+            state.shards.replicas_of(group).iter().partition(|known| *known == replica);
         let lost: Vec<&str> = lost.iter().map(|known| known.node.as_str()).collect();
         let text = match left.is_empty() {
-            true => format!("begins again on {} without documents: no copy is left", copy.node),
+            true => format!("begins again on {} without documents: no copy is left", replica.node),
             false => {
-                format!("goes on with the copy on {} alone: what only {} had is lost", copy.node, lost.join(", "))
+                format!("goes on with the copy on {} alone: what only {} had is lost", replica.node, lost.join(", "))
             }
         };
         state.moves.remove(&group);
@@ -81,7 +82,7 @@ pub(crate) fn restart_shards(
         if let Some(parent) = state.shards.split_of(*shard).map(|split| split.parent) {
             state.shards.drop_split(parent);
         }
-        state.shards.leave_alone(*shard, copy.clone());
+        state.shards.leave_alone(*shard, replica.clone());
         state.version += 1;
         state.record(now_ms, Level::Warn, &subject(group), &text, "operator");
     }
@@ -111,7 +112,7 @@ pub(crate) fn record_loss(
 }
 
 pub(crate) fn restart_oracle(state: &mut ClusterState, replica: &Replica, floor: Timestamp, now_ms: u64) {
-    state.moves.remove(&GroupId::CLOCK);
+    state.moves.remove(&GroupId::ORACLE);
     state.shards.restart_oracle(replica.clone(), floor);
     let text = format!("the timestamp oracle restarts on {} alone", replica.node);
     state.record(now_ms, Level::Warn, "clock", &text, "operator");

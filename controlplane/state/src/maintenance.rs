@@ -1,6 +1,6 @@
 //! Commands about maintenance: a node goes on following, and others lead, until an operator ends that.
 //!
-//! The first copy of a shard should lead it. So other copies come first in the map as soon as maintenance begins, and data
+//! The first replica of a shard should lead it. So other replicas come first in the map as soon as maintenance begins, and data
 //! nodes hand over by themselves. When it ends, balancing gives the node its share of leaderships again.
 
 use crate::cluster::{ClusterState, subject};
@@ -53,9 +53,9 @@ fn check_leaders(state: &ClusterState, new: &[&NodeName]) -> Result<(), Refusal>
         Err(Refusal::NobodyElseLeads { nodes: nodes.join(", "), group })
     };
     for (group, _) in state.shards.groups() {
-        let is_here = state.voters(group).any(|copy| new.contains(&&copy.node));
-        if is_here && !state.voters(group).any(|copy| may_lead(&copy.node)) {
-            return refuse(if group == GroupId::CLOCK { "the clock group".to_owned() } else { subject(group) });
+        let is_here = state.voters(group).any(|replica| new.contains(&&replica.node));
+        if is_here && !state.voters(group).any(|replica| may_lead(&replica.node)) {
+            return refuse(if group == GroupId::ORACLE { "the timestamp oracle".to_owned() } else { subject(group) });
         }
     }
     let mut voting = state.nodes.values().filter(|record| record.node.controller).map(|record| &record.node.name);
@@ -65,7 +65,7 @@ fn check_leaders(state: &ClusterState, new: &[&NodeName]) -> Result<(), Refusal>
     Ok(())
 }
 
-/// Puts another copy first wherever the first one is in maintenance. Returns the number of shards that change.
+/// Puts another replica first wherever the first one is in maintenance. Returns the number of shards that change.
 fn choose_leaders(state: &mut ClusterState) -> usize {
     let arranged = other_leaders(state, |_| true);
     for Arrangement { shard, replicas } in &arranged {
@@ -75,7 +75,7 @@ fn choose_leaders(state: &mut ClusterState) -> usize {
     arranged.len()
 }
 
-/// Other leaders for the shards whose first copy is in maintenance: on a node that may lead, is healthy if possible, and
+/// Other leaders for the shards whose first replica is in maintenance: on a node that may lead, is healthy if possible, and
 /// should lead the fewest shards. A shard without such a node stays as it is.
 #[must_use]
 pub fn other_leaders(state: &ClusterState, may_lead: impl Fn(&NodeName) -> bool) -> Vec<Arrangement> {
@@ -85,17 +85,18 @@ pub fn other_leaders(state: &ClusterState, may_lead: impl Fn(&NodeName) -> bool)
     }
     let arranged = |shard: &Shard| {
         shard.replicas.first().filter(|first| state.is_in_maintenance(&first.node))?;
-        let order = |copy: &&Replica| {
-            let is_healthy = state.nodes.get(&copy.node).is_some_and(|record| record.state == NodeState::Healthy);
-            (!is_healthy, led.get(&copy.node).copied().unwrap_or(0))
+        let order = |replica: &&Replica| {
+            let is_healthy = state.nodes.get(&replica.node).is_some_and(|record| record.state == NodeState::Healthy);
+            (!is_healthy, led.get(&replica.node).copied().unwrap_or(0))
         };
         let others = state.voters(GroupId::shard(shard.id));
-        let next =
-            others.filter(|copy| !state.is_in_maintenance(&copy.node) && may_lead(&copy.node)).min_by_key(order)?;
+        let next = others
+            .filter(|replica| !state.is_in_maintenance(&replica.node) && may_lead(&replica.node))
+            .min_by_key(order)?;
         *led.entry(&next.node).or_default() += 1;
         let mut replicas = shard.replicas.clone();
-        // Stable: the others keep their order, and a copy that moves away stays last.
-        replicas.sort_by_key(|copy| copy != next);
+        // Stable: the others keep their order, and a replica that moves away stays last.
+        replicas.sort_by_key(|replica| replica != next);
         Some(Arrangement { shard: shard.id, replicas })
     };
     state.shards.shards.iter().filter_map(arranged).collect()
@@ -111,7 +112,7 @@ mod tests {
         NodeName::parse(&format!("node{n}")).unwrap()
     }
 
-    /// Three nodes that vote, with all copies of six shards. Each leads two.
+    /// Three nodes that vote, with all replicas of six shards. Each leads two.
     fn cluster() -> ClusterState {
         let mut state = ClusterState::default();
         let (cluster_id, settings) =
@@ -131,9 +132,9 @@ mod tests {
             let (node, healthy) = (name(n), NodeState::Healthy);
             apply(&mut state, &Command::NodeStateChanged { node, state: healthy, reason: String::new(), now_ms: 1 });
         }
-        let copy = |n: u64| Replica { node: name(n % 3 + 1), raft_id: RaftId(n % 3 + 1) };
-        let shards = (0..6).map(|first| (first..first + 3).map(copy).collect()).collect();
-        apply(&mut state, &Command::Place { shards, clock: (0..3).map(copy).collect(), now_ms: 1 });
+        let replica = |n: u64| Replica { node: name(n % 3 + 1), raft_id: RaftId(n % 3 + 1) };
+        let shards = (0..6).map(|first| (first..first + 3).map(replica).collect()).collect();
+        apply(&mut state, &Command::Place { shards, clock: (0..3).map(replica).collect(), now_ms: 1 });
         state
     }
 
@@ -177,18 +178,22 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_moves_away_does_not_lead() {
+    fn a_replica_that_moves_away_does_not_lead() {
         let mut state = cluster();
-        let copy = |n: u64| Replica { node: name(n), raft_id: RaftId(n) };
+        let replica = |n: u64| Replica { node: name(n), raft_id: RaftId(n) };
         let node =
             MapNode { name: name(4), raft_id: RaftId(4), controller: false, ..state.nodes[&name(1)].node.clone() };
         apply(&mut state, &Command::Register { node, version: String::new(), now_ms: 1 });
         let group = GroupId(16);
-        let replicas = vec![copy(1), copy(4), copy(3), copy(2)];
-        let moves = vec![crate::Relocation { group, from: copy(2), replicas }];
+        let replicas = vec![replica(1), replica(4), replica(3), replica(2)];
+        let moves = vec![crate::Relocation { group, from: replica(2), replicas }];
         apply(&mut state, &Command::BeginMoves { moves, reason: "any".into(), now_ms: 2 });
         assert_eq!(set(&mut state, &[1], true), Outcome::Done);
-        let placed = state.shards.copies(group);
-        assert_eq!((placed[0].clone(), placed[3].clone()), (copy(3), copy(2)), "node3 is healthy, node4 is not yet");
+        let placed = state.shards.replicas_of(group);
+        assert_eq!(
+            (placed[0].clone(), placed[3].clone()),
+            (replica(3), replica(2)),
+            "node3 is healthy, node4 is not yet"
+        );
     }
 }

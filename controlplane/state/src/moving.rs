@@ -1,13 +1,13 @@
-//! Commands that move copies from one node to another.
+//! Commands that move replicas from one node to another.
 //!
 //! ```text
-//!  BeginMoves: the map has both copies ─► Raft: the new copy catches up and votes instead of the old one ─► EndMove: the old copy
-//!       │                                                                                                    leaves the map
-//!       └─► turned back, while the new copy has no vote: BeginMoves with the new copy as the one that leaves
+//!  BeginMoves: the map has both replicas ─► Raft: the new replica catches up and votes instead of the old one ─► EndMove: the old replica
+//!       │                                                                                                         leaves the map
+//!       └─► turned back, while the new replica has no vote: BeginMoves with the new replica as the one that leaves
 //! ```
 //!
-//! The map says which copies a group is to have, and the group itself agrees on who votes. So a group never has fewer
-//! copies than before the move, and any control leader can continue a move from these two.
+//! The map says which replicas a group is to have, and the group itself agrees on who votes. So a group never has fewer
+//! replicas than before the move, and any control leader can continue a move from these two.
 
 use crate::cluster::{ClusterState, Move, Removal, subject};
 use crate::command::Relocation;
@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 /// Checks a plan against the state and turns it into a move. Error: the broken rule.
 fn check(state: &ClusterState, plan: &Relocation, now_ms: u64) -> Result<Move, String> {
     let Relocation { group, from, replicas } = plan;
-    let (name, copies) = (subject(*group), state.shards.copies(*group));
+    let (name, copies) = (subject(*group), state.shards.replicas_of(*group));
     if state.is_splitting(*group) {
         return Err(format!("{name} is being split"));
     }
@@ -38,8 +38,8 @@ fn check(state: &ClusterState, plan: &Relocation, now_ms: u64) -> Result<Move, S
         (Some(known), 0) if known.to.as_ref() == Some(from) => Some(known.from.clone()),
         (Some(_), _) => return Err(format!("a replica of {name} is already being moved")),
         (None, 1) => replicas.iter().find(|replica| !copies.contains(replica)).cloned(),
-        // The group has more copies than it needs, or an even number of votes.
-        (None, 0) if *group == GroupId::CLOCK || copies.len() > state.settings.replication_factor as usize => None,
+        // The group has more replicas than it needs, or an even number of votes.
+        (None, 0) if *group == GroupId::ORACLE || copies.len() > state.settings.replication_factor as usize => None,
         (None, _) => return Err(format!("{name} would gain {new} replicas and lose one")),
     };
     Ok(Move { from: from.clone(), to, since_ms: now_ms })
@@ -73,13 +73,13 @@ pub(crate) fn begin(
     Ok(Outcome::Done)
 }
 
-/// Takes the old copy out of the map. Does nothing if that has happened before, or if the move was turned back.
+/// Takes the old replica out of the map. Does nothing if that has happened before, or if the move was turned back.
 pub(crate) fn end(state: &mut ClusterState, group: GroupId, from: &Replica, now_ms: u64) -> Outcome {
     if state.moves.get(&group).is_none_or(|known| known.from != *from) {
         return Outcome::Done;
     }
     let Some(Move { to, .. }) = state.moves.remove(&group) else { return Outcome::Done };
-    let left = state.shards.copies(group).iter().filter(|replica| *replica != from).cloned().collect();
+    let left = state.shards.replicas_of(group).iter().filter(|replica| *replica != from).cloned().collect();
     state.shards.place(group, left);
     state.version += 1;
     let text = match to {
@@ -90,8 +90,8 @@ pub(crate) fn end(state: &mut ClusterState, group: GroupId, from: &Replica, now_
     Outcome::Done
 }
 
-/// Begins to remove a node without a vote in the control group, if other nodes have room for its copies; or cancels the
-/// removal of any node, which keeps the copies it still has.
+/// Begins to remove a node without a vote in the control group, if other nodes have room for its replicas; or cancels the
+/// removal of any node, which keeps the replicas it still has.
 pub(crate) fn set_draining(
     state: &mut ClusterState,
     node: &NodeName,
@@ -123,14 +123,14 @@ pub(crate) fn begin_or_cancel_draining(
     }
     if draining {
         let others = state.staying().filter(|other| other.name != *node).count();
-        let is_here = |shard: &&Shard| shard.replicas.iter().any(|copy| copy.node == *node);
+        let is_here = |shard: &&Shard| shard.replicas.iter().any(|replica| replica.node == *node);
         let copies =
             state.shards.shards.iter().filter(is_here).map(|shard| state.voters(GroupId::shard(shard.id)).count());
         if let Some(copies) = copies.max().filter(|copies| *copies > others) {
             return Err(Refusal::NowhereToGo { name: node.to_string(), copies, others });
         }
     }
-    let replicas = state.copies_on(node);
+    let replicas = state.replicas_on(node);
     let text = match draining {
         true => format!("is to go: {replicas} copies move to other nodes first"),
         false => "is to stay".to_owned(),
@@ -152,11 +152,11 @@ mod tests {
 
     const SHARD: GroupId = GroupId::shard(ShardId(1));
 
-    fn copy(id: u64) -> Replica {
+    fn replica(id: u64) -> Replica {
         Replica { node: NodeName::parse(&format!("node{id}")).unwrap(), raft_id: RaftId(id) }
     }
 
-    /// Five data nodes; two shards and the clock with copies on the first three.
+    /// Five data nodes; two shards and the clock with replicas on the first three.
     fn cluster() -> ClusterState {
         let mut state = ClusterState::default();
         let settings = Settings { shard_count: 2, ..Settings::default() };
@@ -165,7 +165,7 @@ mod tests {
         assert_eq!(apply(&mut state, &form), Outcome::Done);
         for id in 1..=5 {
             let node = MapNode {
-                name: copy(id).node,
+                name: replica(id).node,
                 raft_id: RaftId(id),
                 client_address: format!("node{id}:5432"),
                 peer_address: format!("node{id}:5433"),
@@ -175,13 +175,13 @@ mod tests {
             };
             apply(&mut state, &Command::Register { node, version: String::new(), now_ms: 1 });
         }
-        let three: Vec<Replica> = (1..=3).map(copy).collect();
+        let three: Vec<Replica> = (1..=3).map(replica).collect();
         apply(&mut state, &Command::Place { shards: vec![three.clone(); 2], clock: three, now_ms: 1 });
         state
     }
 
     fn begin(state: &mut ClusterState, group: GroupId, from: u64, replicas: &[u64]) -> Outcome {
-        let plan = Relocation { group, from: copy(from), replicas: replicas.iter().copied().map(copy).collect() };
+        let plan = Relocation { group, from: replica(from), replicas: replicas.iter().copied().map(replica).collect() };
         let outcome =
             apply(state, &Command::BeginMoves { moves: vec![plan], reason: "node3 is lost".into(), now_ms: 7 });
         state.check().unwrap();
@@ -189,7 +189,7 @@ mod tests {
     }
 
     fn end(state: &mut ClusterState, group: GroupId, from: u64) {
-        assert_eq!(apply(state, &Command::EndMove { group, from: copy(from), now_ms: 8 }), Outcome::Done);
+        assert_eq!(apply(state, &Command::EndMove { group, from: replica(from), now_ms: 8 }), Outcome::Done);
         state.check().unwrap();
     }
 
@@ -198,17 +198,20 @@ mod tests {
     }
 
     #[test]
-    fn a_group_keeps_the_old_copy_until_the_move_ends() {
+    fn a_group_keeps_the_old_replica_until_the_move_ends() {
         let mut state = cluster();
-        for group in [SHARD, GroupId::CLOCK] {
+        for group in [SHARD, GroupId::ORACLE] {
             let epoch = state.shards.epoch;
             assert_eq!(begin(&mut state, group, 3, &[1, 4, 2, 3]), Outcome::Done);
-            assert_eq!((ids(state.shards.copies(group)), ids(state.voters(group))), (vec![1, 4, 2, 3], vec![1, 4, 2]));
+            assert_eq!(
+                (ids(state.shards.replicas_of(group)), ids(state.voters(group))),
+                (vec![1, 4, 2, 3], vec![1, 4, 2])
+            );
             assert_eq!(state.events.back().unwrap().text, "1 copies leave node3: node3 is lost");
             end(&mut state, group, 2);
-            assert_eq!(state.shards.copies(group).len(), 4, "the copy on node2 does not move");
+            assert_eq!(state.shards.replicas_of(group).len(), 4, "the copy on node2 does not move");
             end(&mut state, group, 3);
-            assert_eq!((ids(state.shards.copies(group)), state.shards.epoch), (vec![1, 4, 2], Epoch(epoch.0 + 2)));
+            assert_eq!((ids(state.shards.replicas_of(group)), state.shards.epoch), (vec![1, 4, 2], Epoch(epoch.0 + 2)));
             let before = state.clone();
             end(&mut state, group, 3);
             assert_eq!(state, before, "a move ends once");
@@ -224,16 +227,16 @@ mod tests {
         assert_eq!(begin(&mut state, SHARD, 4, &[1, 2, 3, 4]), Outcome::Done);
         assert_eq!(ids(state.voters(SHARD)), [1, 2, 3]);
         end(&mut state, SHARD, 3);
-        assert_eq!(state.shards.copies(SHARD).len(), 4, "a late end of the first move");
+        assert_eq!(state.shards.replicas_of(SHARD).len(), 4, "a late end of the first move");
         end(&mut state, SHARD, 4);
-        assert_eq!(ids(state.shards.copies(SHARD)), [1, 2, 3]);
+        assert_eq!(ids(state.shards.replicas_of(SHARD)), [1, 2, 3]);
     }
 
     #[test]
-    fn a_node_is_removed_only_if_others_can_take_its_copies() {
+    fn a_node_is_removed_only_if_others_can_take_its_replicas() {
         let mut state = cluster();
         let mut drain = |id: u64, draining: bool| {
-            let outcome = apply(&mut state, &Command::SetDraining { node: copy(id).node, draining, now_ms: 9 });
+            let outcome = apply(&mut state, &Command::SetDraining { node: replica(id).node, draining, now_ms: 9 });
             state.check().unwrap();
             (outcome, state.staying().count())
         };
@@ -248,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn moves_that_would_lose_a_copy_are_refused() {
+    fn moves_that_would_lose_a_replica_are_refused() {
         let mut state = cluster();
         begin(&mut state, SHARD, 3, &[1, 2, 4, 3]);
         let before = state.clone();
@@ -269,9 +272,9 @@ mod tests {
             assert_eq!(state, before);
         }
         assert_eq!(
-            begin(&mut state, GroupId::CLOCK, 3, &[1, 2, 3]),
+            begin(&mut state, GroupId::ORACLE, 3, &[1, 2, 3]),
             Outcome::Done,
-            "the clock group may have fewer copies"
+            "the timestamp oracle may have fewer copies"
         );
     }
 }

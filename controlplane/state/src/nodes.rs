@@ -57,7 +57,7 @@ pub(crate) fn forget(state: &mut ClusterState, node: &NodeName, now_ms: u64) -> 
         let known = state.nodes.keys().chain(state.announced.keys()).map(ToString::to_string).collect();
         return Err(Refusal::NodeNotFound { name: node.to_string(), known });
     };
-    let copies = state.copies_on(node);
+    let copies = state.replicas_on(node);
     if copies > 0 {
         return Err(Refusal::NodeInUse { name: node.to_string(), copies });
     }
@@ -114,8 +114,8 @@ pub(crate) fn register(
             if *known == record {
                 return Ok(Outcome::Done);
             }
-            if !node.data && state.holds_copies(&node.name) {
-                return Err(Refusal::NodeInUse { name: node.name.to_string(), copies: state.copies_on(&node.name) });
+            if !node.data && state.holds_replicas(&node.name) {
+                return Err(Refusal::NodeInUse { name: node.name.to_string(), copies: state.replicas_on(&node.name) });
             }
             (known.node.peer_address != node.peer_address)
                 .then(|| format!("moved from {} to {}", known.node.peer_address, node.peer_address))
@@ -153,7 +153,7 @@ pub(crate) fn replace_disk(
     };
     record.node.name.clone_from(former);
     record.draining = true;
-    let replicas = state.copies_on(node);
+    let replicas = state.replicas_on(node);
     if rules.records_removals() {
         record.removal = Some(Removal { since_ms: now_ms, replicas, is_lost_disk: true });
         state.awaited.insert(node.clone());
@@ -163,8 +163,8 @@ pub(crate) fn replace_disk(
     let children = state.shards.splits.iter_mut().flat_map(|split| &mut split.children);
     let shards = state.shards.shards.iter_mut().chain(children).flat_map(|shard| &mut shard.replicas);
     let moving = state.moves.values_mut().flat_map(|one| [Some(&mut one.from), one.to.as_mut()]).flatten();
-    for copy in shards.chain(&mut state.shards.clock).chain(moving).filter(|copy| copy.node == *node) {
-        copy.node.clone_from(former);
+    for replica in shards.chain(&mut state.shards.clock).chain(moving).filter(|replica| replica.node == *node) {
+        replica.node.clone_from(former);
     }
     state.version += 1;
     let text = format!("its disk is lost: {replicas} copies are made again, and {former} is removed");

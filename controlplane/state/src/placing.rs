@@ -1,4 +1,4 @@
-//! Commands that place copies: the first plan for all shards, and more copies or other preferred leaders later.
+//! Commands that place replicas: the first plan for all shards, and more replicas or other preferred leaders later.
 
 use crate::cluster::ClusterState;
 use crate::command::Arrangement;
@@ -9,7 +9,7 @@ use phoenixmldb_types::shard_map::{HashRange, Replica, Shard};
 use phoenixmldb_types::{Epoch, GroupId, NodeName, ShardId, ShardMap};
 use std::collections::BTreeSet;
 
-/// Checks that each copy is on a data node with that identity. Error: the first that is not.
+/// Checks that each replica is on a data node with that identity. Error: the first that is not.
 pub(crate) fn check_replicas<'a>(
     state: &ClusterState,
     mut replicas: impl Iterator<Item = &'a Replica>,
@@ -23,7 +23,7 @@ pub(crate) fn check_replicas<'a>(
     }
 }
 
-/// How many copies `new` has that `old` has not. `None`: `new` lacks one of the old copies, or has two on one node.
+/// How many replicas `new` has that `old` has not. `None`: `new` lacks one of the old replicas, or has two on one node.
 pub(crate) fn added(old: &[Replica], new: &[Replica]) -> Option<usize> {
     let distinct: BTreeSet<&NodeName> = new.iter().map(|replica| &replica.node).collect();
     let keeps_all = old.iter().all(|replica| new.contains(replica));
@@ -68,7 +68,7 @@ pub(crate) fn arrange(
     if !clock.is_empty() {
         let new = added(&map.clock, clock).filter(|_| !clock.len().is_multiple_of(2));
         let new = new.ok_or_else(|| {
-            Refusal::BadPlan("the clock group must keep its replicas and have an odd number of them".to_owned())
+            Refusal::BadPlan("the timestamp oracle must keep its replicas and have an odd number of them".to_owned())
         })?;
         if new > 0 {
             (map.clock, map.clock_epoch) = (clock.to_vec(), epoch);
@@ -97,13 +97,15 @@ fn check_plan(state: &ClusterState, shards: &[Vec<Replica>], clock: &[Replica]) 
     if shards.len() != wanted {
         return Err(format!("its shard count is {}; expected {wanted}", shards.len()));
     }
-    if let Some((shard, copies)) = (0..).zip(shards).find(|(_, copies)| copies.is_empty() || copies.len() > most) {
-        return Err(format!("shard {} has {} replicas; expected 1 to {most}", ShardId(shard), copies.len()));
+    if let Some((shard, replicas)) =
+        (0..).zip(shards).find(|(_, replicas)| replicas.is_empty() || replicas.len() > most)
+    {
+        return Err(format!("shard {} has {} replicas; expected 1 to {most}", ShardId(shard), replicas.len()));
     }
     let voters: BTreeSet<&NodeName> = clock.iter().map(|replica| &replica.node).collect();
     if voters.len() != clock.len() || clock.len().is_multiple_of(2) {
         return Err(format!(
-            "the clock group needs an odd number of replicas on distinct nodes (replicas: {}, nodes: {})",
+            "the timestamp oracle needs an odd number of replicas on distinct nodes (replicas: {}, nodes: {})",
             clock.len(),
             voters.len()
         ));

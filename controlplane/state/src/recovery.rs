@@ -151,7 +151,8 @@ fn catch_up(state: &mut ClusterState, map: &ClusterMap, now_ms: u64) {
     state.awaited.retain(|name| state.announced.contains_key(name));
     // Without its move, a group with one replica too many shrinks like any other.
     state.moves.retain(|group, _| {
-        state.shards.epoch_of(*group) == shards.epoch_of(*group) && state.shards.copies(*group) == shards.copies(*group)
+        state.shards.epoch_of(*group) == shards.epoch_of(*group)
+            && state.shards.replicas_of(*group) == shards.replicas_of(*group)
     });
     state.pinned.retain(|shard, _| shards.shard(*shard).is_some());
     state.inconsistent.retain(|shard, _| shards.shard(*shard).is_some());
@@ -195,7 +196,7 @@ fn renew_epochs(shards: &mut ShardMap) {
     ids.iter().for_each(|id| shards.cancel_split(*id));
     for id in ids {
         let group = GroupId::shard(id);
-        match shards.copies(group).to_vec() {
+        match shards.replicas_of(group).to_vec() {
             replicas if shards.alone_since(group).is_some() => {
                 replicas.into_iter().for_each(|replica| shards.leave_alone(id, replica));
             }

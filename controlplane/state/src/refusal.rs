@@ -42,10 +42,10 @@ pub enum Refusal {
     #[error("node {name:?} holds {copies} {}", if *copies == 1 { "replica" } else { "replicas" })]
     NodeInUse {
         name: String,
-        /// Of shards and of the clock group.
+        /// Of shards and of the oracle.
         copies: usize,
     },
-    /// Too few other nodes could take the copies of the node.
+    /// Too few other nodes could take the replicas of the node.
     #[error(
         "node {name:?} holds shard replicas, and the replication factor of {copies} requires that many other data \
          nodes (available: {others})"
@@ -60,7 +60,7 @@ pub enum Refusal {
     NobodyElseLeads {
         /// Their names, in words.
         nodes: String,
-        /// `shard 7`, `the clock group`.
+        /// `shard 7`, `the oracle`.
         group: String,
     },
     /// A node has the name that a lost disk was to get.
@@ -89,7 +89,7 @@ pub enum Refusal {
     NoAuthority,
     #[error("nodes always use mutual TLS, which cannot be turned off")]
     MutualTlsStays,
-    /// The rule that a plan for copies breaks.
+    /// The rule that a plan for replicas breaks.
     #[error("invalid placement plan: {0}")]
     BadPlan(String),
     #[error("{0}")]

@@ -69,25 +69,25 @@ pub fn highest(cluster: &ClusterSnapshot, figure: impl Fn(&NodeLoad) -> f64) -> 
     cluster.nodes.iter().filter_map(load).map(figure).reduce(f64::max)
 }
 
-/// The number of copies of a shard that answer and keep up.
+/// The number of replicas of a shard that answer and keep up.
 #[must_use]
 pub fn alive(shard: &ShardView) -> usize {
-    let is_alive = |copy: &&ReplicaView| {
-        matches!(copy.state(), ReplicaStatus::Healthy | ReplicaStatus::Lagging) && copy.behind_ms == 0
+    let is_alive = |replica: &&ReplicaView| {
+        matches!(replica.state(), ReplicaStatus::Healthy | ReplicaStatus::Lagging) && replica.behind_ms == 0
     };
     shard.replicas.iter().filter(is_alive).count()
 }
 
-/// Whether this is a database on one machine, which wants one copy and no more nodes. A cluster that has only one node
+/// Whether this is a database on one machine, which wants one replica and no more nodes. A cluster that has only one node
 /// yet does want them.
 #[must_use]
 pub fn is_single(cluster: &ClusterSnapshot) -> bool {
     matches!(cluster.nodes.as_slice(), [node] if node.name == STANDALONE_NODE)
 }
 
-/// The number of copies that each shard should have. 0: not known.
+/// The number of replicas that each shard should have. 0: not known.
 #[must_use]
-pub fn copies_wanted(cluster: &ClusterSnapshot) -> usize {
+pub fn replicas_wanted(cluster: &ClusterSnapshot) -> usize {
     let wanted = cluster.settings.as_ref().map_or(0, |settings| settings.replication_factor as usize);
     if is_single(cluster) { wanted.min(1) } else { wanted }
 }
@@ -95,7 +95,7 @@ pub fn copies_wanted(cluster: &ClusterSnapshot) -> usize {
 /// The data nodes that have to join before every shard can have all its replicas.
 pub(crate) fn missing_data_nodes(cluster: &ClusterSnapshot) -> usize {
     let placed = cluster.shards.iter().map(|shard| shard.replicas.len()).min();
-    placed.map_or(0, |placed| copies_wanted(cluster).saturating_sub(placed))
+    placed.map_or(0, |placed| replicas_wanted(cluster).saturating_sub(placed))
 }
 
 /// The warnings of single nodes, which begin with their name.
@@ -111,7 +111,7 @@ pub enum Heat {
     Requests,
     Size,
     Documents,
-    /// Log entries by which the slowest copy is behind.
+    /// Log entries by which the slowest replica is behind.
     Lag,
 }
 
@@ -185,7 +185,7 @@ pub fn can_rebalance(cluster: &ClusterSnapshot) -> bool {
     data_nodes(cluster).all(|node| is_in_service(node) || announced(node))
 }
 
-/// The bytes of all copies on a node, as the leaders of the shards count them. `None`: not known.
+/// The bytes of all replicas on a node, as the leaders of the shards count them. `None`: not known.
 #[must_use]
 pub fn bytes_on(node: &str, cluster: &ClusterSnapshot) -> Option<f64> {
     let held = cluster.shards.iter().filter(|shard| shard.replicas.iter().any(|replica| replica.node == node));

@@ -151,7 +151,7 @@ fn survival(known: &Known<'_>) -> Vec<Found> {
     if borne.survives != Some(false) || is_single(cluster) {
         return Vec::new();
     }
-    let copies = cluster.settings.as_ref().map_or(0, |settings| settings.replication_factor as usize);
+    let replicas = cluster.settings.as_ref().map_or(0, |settings| settings.replication_factor as usize);
     let down = || cluster.nodes.iter().filter(|node| node.state() == NodeStatus::Down);
     let next = if down().any(|node| is_stalled(cluster, node)) {
         "repair the disk or the network that is named above".to_owned()
@@ -159,7 +159,7 @@ fn survival(known: &Known<'_>) -> Vec<Found> {
         "start the nodes that are down".to_owned()
     } else if running_data_nodes(cluster) < VOTES_MIN {
         format!("run at least {VOTES_MIN} data nodes: {JOIN}")
-    } else if copies < VOTES_MIN {
+    } else if replicas < VOTES_MIN {
         format!("use a replication factor of at least {VOTES_MIN} (--replicas)")
     } else {
         "phoenixmldb-cluster status --verbose --shards".to_owned()

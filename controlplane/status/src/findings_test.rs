@@ -44,7 +44,7 @@ const CASES: &[(Change, &[&str])] = &[
     (|c| c.nodes[1].zone.clear(), &["zones: node2: no zone is set"]),
     (
         |c| {
-            // A fourth node, with the copy of shard 7 that was in another zone.
+            // A fourth node, with the replica of shard 7 that was in another zone.
             c.nodes.push(phoenixmldb_proto::admin::NodeView { name: "node4".into(), ..c.nodes[0].clone() });
             (c.nodes[3].control_role, c.shards[7].replicas[2].node) = ("data".into(), "node4".into());
         },

@@ -22,7 +22,8 @@ fn node(index: usize, shards: &[ShardView]) -> NodeView {
         version: "0.1.0".into(),
         uptime_s: 273_600 - step * 3_700,
         shard_leaders: shards.iter().filter(|shard| shard.leader == name).count() as u32,
-        shard_copies: shards.iter().filter(|shard| shard.replicas.iter().any(|copy| copy.node == name)).count() as u32,
+        shard_copies: shards.iter().filter(|shard| shard.replicas.iter().any(|replica| replica.node == name)).count()
+            as u32,
         lag_entries: step % 3,
         load: Some(NodeLoad {
             reads_per_s: 1604.0 + 111.0 * step as f64,
@@ -47,7 +48,7 @@ fn node(index: usize, shards: &[ShardView]) -> NodeView {
     }
 }
 
-/// A healthy cluster under load, with three copies of each shard if there are enough nodes.
+/// A healthy cluster under load, with three replicas of each shard if there are enough nodes.
 pub fn cluster(nodes: usize, shards: u32) -> ClusterSnapshot {
     let copies = nodes.min(3);
     let shards: Vec<ShardView> = (0..shards)
@@ -122,7 +123,7 @@ pub fn healthy() -> ClusterSnapshot {
     cluster(3, 16)
 }
 
-/// node3 is down and its shards have other leaders; the disk of node2 is almost full; a copy is moving.
+/// node3 is down and its shards have other leaders; the disk of node2 is almost full; a replica is moving.
 pub fn degraded() -> ClusterSnapshot {
     let mut cluster = cluster(3, 16);
     for shard in &mut cluster.shards {
@@ -183,7 +184,7 @@ pub fn forming() -> ClusterSnapshot {
     }
 }
 
-/// One node, although three copies are wanted.
+/// One node, although three replicas are wanted.
 pub fn single() -> ClusterSnapshot {
     ClusterSnapshot { warnings: vec!["16 shards have 1 of 3 copies: add 2 more data nodes".into()], ..cluster(1, 16) }
 }

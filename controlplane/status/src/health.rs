@@ -1,6 +1,6 @@
 //! How well a cluster is: in one word, and whether its shards are spread evenly. Pure functions of a snapshot.
 
-use crate::facts::{announced, copies_wanted, missing_data_nodes};
+use crate::facts::{announced, missing_data_nodes, replicas_wanted};
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView, ReplicaView, ShardView};
 use phoenixmldb_proto::states::{BalanceStatus, NodeStatus, ReplicaRole, ReplicaStatus, ShardStatus};
 use serde::Serialize;
@@ -9,9 +9,9 @@ use serde::Serialize;
 #[serde(rename_all = "lowercase")]
 pub enum Health {
     Healthy,
-    /// A node or copy is missing, and all documents are served.
+    /// A node or replica is missing, and all documents are served.
     Degraded,
-    /// Copies of a shard differ.
+    /// Replicas of a shard differ.
     Inconsistent,
     /// A shard has no majority, or no majority of the controllers can be reached.
     Unavailable,
@@ -70,7 +70,7 @@ fn data_nodes(cluster: &ClusterSnapshot) -> impl Iterator<Item = &NodeView> {
         .filter(|node| node.data && node.state() != NodeStatus::Down && node.state() != NodeStatus::Joining)
 }
 
-/// Whether no move of a copy or of a leadership would make the data nodes more even, and none is under way. Only the
+/// Whether no move of a replica or of a leadership would make the data nodes more even, and none is under way. Only the
 /// control leader knows that. In the view of another node, the numbers of two data nodes have to differ by one at most.
 #[must_use]
 pub fn balanced(cluster: &ClusterSnapshot) -> bool {
@@ -85,7 +85,7 @@ pub fn balanced(cluster: &ClusterSnapshot) -> bool {
         && even(data_nodes(cluster).map(|node| node.shard_copies).collect())
 }
 
-/// How far the fullest data node is above the mean, in percent. Of leaders, copies and bytes the worst figure counts.
+/// How far the fullest data node is above the mean, in percent. Of leaders, replicas and bytes the worst figure counts.
 fn imbalance_percent(cluster: &ClusterSnapshot) -> u32 {
     if let Some(balance) = &cluster.balance {
         return balance
@@ -101,8 +101,8 @@ fn imbalance_percent(cluster: &ClusterSnapshot) -> u32 {
         if sum == 0 { 0.0 } else { (f64::from(most) / mean - 1.0) * 100.0 }
     };
     let leaders = over(data_nodes(cluster).map(|node| node.shard_leaders).collect());
-    let copies = over(data_nodes(cluster).map(|node| node.shard_copies).collect());
-    leaders.max(copies).round() as u32
+    let replicas = over(data_nodes(cluster).map(|node| node.shard_copies).collect());
+    leaders.max(replicas).round() as u32
 }
 
 /// Longest time without a control leader that counts as an election, in milliseconds: four election timeouts, and at
@@ -119,16 +119,16 @@ pub(crate) fn is_cut_off(cluster: &ClusterSnapshot) -> bool {
 
 /// The state of all shards, as in the brackets of the last line. The worst fault counts.
 pub(crate) fn shards_state(cluster: &ClusterSnapshot) -> String {
-    let copies = copies_wanted(cluster);
+    let replicas = replicas_wanted(cluster);
     let unavailable = cluster.shards.iter().filter(|shard| shard.state() == ShardStatus::Unavailable).count();
-    // A new copy counts when it votes. A copy that has fallen behind counts again when it has caught up.
-    let is_alive = |copy: &&ReplicaView| {
-        copy.role() != ReplicaRole::Learner
-            && matches!(copy.state(), ReplicaStatus::Healthy | ReplicaStatus::Lagging)
-            && copy.behind_ms == 0
+    // A new replica counts when it votes. A replica that has fallen behind counts again when it has caught up.
+    let is_alive = |replica: &&ReplicaView| {
+        replica.role() != ReplicaRole::Learner
+            && matches!(replica.state(), ReplicaStatus::Healthy | ReplicaStatus::Lagging)
+            && replica.behind_ms == 0
     };
     let alive = |shard: &ShardView| shard.replicas.iter().filter(is_alive).count();
-    let short = cluster.shards.iter().filter(|shard| alive(shard) < copies).count();
+    let short = cluster.shards.iter().filter(|shard| alive(shard) < replicas).count();
     let inconsistent = cluster.shards.iter().filter(|shard| !shard.inconsistency.is_empty()).count();
     if inconsistent > 0 {
         let more = if unavailable > 0 { format!(", {unavailable} unavailable") } else { String::new() };
@@ -144,7 +144,7 @@ pub(crate) fn shards_state(cluster: &ClusterSnapshot) -> String {
             1 => ", needs 1 more data node".to_owned(),
             more => format!(", needs {more} more data nodes"),
         };
-        return format!("{short} under-replicated: {least} of {copies} copies{needs}");
+        return format!("{short} under-replicated: {least} of {replicas} copies{needs}");
     }
     let (state, waits_for) = match &cluster.balance {
         Some(balance) => (balance.state(), balance.waits_for.as_str()),

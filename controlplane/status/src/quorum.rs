@@ -4,15 +4,15 @@ use crate::facts::announced;
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView, ReplicaView};
 use phoenixmldb_proto::states::{ControlRole, ReplicaRole, ReplicaStatus};
 
-/// A copy that votes. New copies only follow at first.
+/// A replica that votes. New replicas only follow at first.
 #[must_use]
-pub fn votes(copy: &&ReplicaView) -> bool {
-    copy.role() != ReplicaRole::Learner
+pub fn votes(replica: &&ReplicaView) -> bool {
+    replica.role() != ReplicaRole::Learner
 }
 
-/// Whether a copy can be part of its group's majority.
-fn counts(copy: &&ReplicaView) -> bool {
-    votes(copy) && !matches!(copy.state(), ReplicaStatus::Down | ReplicaStatus::Unknown) && copy.behind_ms == 0
+/// Whether a replica can be part of its group's majority.
+fn counts(replica: &&ReplicaView) -> bool {
+    votes(replica) && !matches!(replica.state(), ReplicaStatus::Down | ReplicaStatus::Unknown) && replica.behind_ms == 0
 }
 
 /// The nodes that are members.
@@ -26,7 +26,7 @@ pub fn lost_without(cluster: &ClusterSnapshot, nodes: &[String]) -> Option<Strin
     let is_lost = |voters: usize, left: usize| voters > 0 && left * 2 <= voters;
     let without = nodes.join(", ");
     let shard = cluster.shards.iter().find(|shard| {
-        let left = shard.replicas.iter().filter(counts).filter(|copy| !nodes.contains(&copy.node)).count();
+        let left = shard.replicas.iter().filter(counts).filter(|replica| !nodes.contains(&replica.node)).count();
         is_lost(shard.replicas.iter().filter(votes).count(), left)
     });
     if let Some(shard) = shard {

@@ -306,7 +306,7 @@ fn no_drill_begins_on_a_cluster_that_is_not_healthy() {
 }
 
 #[test]
-fn details_name_the_copies_that_are_behind() {
+fn details_name_the_replicas_that_are_behind() {
     let mut behind = cluster();
     behind.nodes[2].lag_entries = 12;
     behind.shards[7].replicas[2].lag_entries = 12;

@@ -165,11 +165,12 @@ fn entries(count: u64) -> String {
 /// `node3: 12 entries behind (500 ms), last heartbeat 80 ms ago (shard 7: 12 entries, 500 ms; shard 9: unknown)`
 fn replication_line(cluster: &ClusterSnapshot, node: &NodeView) -> String {
     let behind = cluster.shards.iter().filter_map(|shard| {
-        let copy = shard.replicas.iter().find(|copy| copy.node == node.name)?;
-        if copy.lag_unknown {
+        let replica = shard.replicas.iter().find(|replica| replica.node == node.name)?;
+        if replica.lag_unknown {
             return Some(format!("shard {}: unknown", shard.id));
         }
-        (copy.lag_entries > 0).then(|| format!("shard {}: {}, {} ms", shard.id, entries(copy.lag_entries), copy.lag_ms))
+        (replica.lag_entries > 0)
+            .then(|| format!("shard {}: {}, {} ms", shard.id, entries(replica.lag_entries), replica.lag_ms))
     });
     let behind: Vec<String> = behind.collect();
     let shards = if behind.is_empty() { String::new() } else { format!(" ({})", abridged(&behind, "; ")) };

@@ -79,7 +79,7 @@ pub const TRANSACTION_TIMEOUT_MS_MAX: u64 = 600_000;
 pub const BUFFERED_BYTES_MAX: u64 = 16 * phoenixmldb_types::limits::TRANSACTION_BYTES_MAX;
 
 /// Age of a transaction up to which the deadline of its commit is computed from the start timestamp and this node's
-/// clock, in milliseconds. For an older transaction the clock group is asked, because the two clocks drift apart.
+/// clock, in milliseconds. For an older transaction the oracle is asked, because the two clocks drift apart.
 pub const LOCAL_CLOCK_MS_MAX: u64 = 1_000;
 
 /// Documents for which a commit gets another millisecond beyond `COMMIT_PHASE_MS`, in documents: a busy node prepares

@@ -20,7 +20,7 @@ use crate::scrub::comparison::{Comparer, ComparisonLog};
 use crate::scrub::driver::Scrubber;
 use crate::scrub::restore::ReplicaRestorer;
 use crate::timestamps::Timestamps;
-use crate::transport::{ClockGroup, Forwarder, NodeTransport, Peers, ScrubPeers};
+use crate::transport::{Forwarder, NodeTransport, OracleGroup, Peers, ScrubPeers};
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router, start_validator_threads};
@@ -173,7 +173,7 @@ impl DataNode {
                 Scrubber::new(replicas, engine.clone(), comparer, clock.clone(), &data).run(on_fatal.clone()).boxed()
             })
         });
-        let members = ClockGroup::new(name.clone(), cluster_id.to_string(), replicas.clone(), peers.clone());
+        let members = OracleGroup::new(name.clone(), cluster_id.to_string(), replicas.clone(), peers.clone());
         let source = OracleSearch::new(name.clone(), replicas.clone(), Box::new(members));
         let timestamps = Timestamps::start((environment.wrap_oracle)(source), &groups.config().runtime);
         let transport = NodeTransport::new(

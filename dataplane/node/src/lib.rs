@@ -13,7 +13,7 @@
 //! | `environment` | the database and the network beneath it |
 //! | [`rpc`] | gRPC services of the client port and the peer port |
 //! | [`transport`] | calls a replica, on this node or another |
-//! | [`replicas`] | the shards and the clock group on this node: opened as the cluster map says, written, read |
+//! | [`replicas`] | the shards and the oracle on this node: opened as the cluster map says, written, read |
 //! | `transactions` | steps of transactions, and locks that are in the way |
 //! | `jobs` | the table of periodic background jobs |
 //! | `maintenance` | background work of a shard's leader: recovery, retention, garbage collection |
@@ -27,8 +27,8 @@
 //! | `scrub` | looks for corrupt data in the background, and replaces damaged replicas |
 //! | `statistics`, [`verify`] | the sizes of a container as messages; checks the databases of a stopped node |
 //! | `seed` | builds new replicas from a staged backup |
-//! | [`timestamps`] | asks the clock group, with one request for all waiting callers |
-//! | [`oracle_search`] | finds a way to the leader of the clock group |
+//! | [`timestamps`] | asks the oracle, with one request for all waiting callers |
+//! | [`oracle_search`] | finds a way to the leader of the oracle |
 //! | [`metrics`] | counters, the metrics page, and the load that heartbeats carry |
 //! | `error` | turns the error of one layer into that of the next |
 //! | [`limits`], `memory` | bounds with their reasons; how memory is divided |

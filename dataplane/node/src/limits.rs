@@ -11,7 +11,7 @@ pub const RECONCILE_MS: u64 = 200;
 /// Time between two resolved timestamps of a shard, in milliseconds: a stale read is about that old.
 pub const RESOLVED_INTERVAL_MS: u64 = 1_000;
 
-/// How long a shard is led here after the second failover before its preferred copy leads it again, in milliseconds.
+/// How long a shard is led here after the second failover before its preferred replica leads it again, in milliseconds.
 /// Doubles with each further failover, because what overloads a node rarely passes sooner.
 pub const FAILBACK_DELAY_MS: u64 = 5_000;
 
@@ -22,31 +22,31 @@ pub const FAILBACK_DELAY_MS_MAX: u64 = 300_000;
 pub const FAILBACK_QUIET_DELAYS_MAX: u32 = 10;
 
 /// Callers that wait for a timestamp on one node, in callers. All share one request, so more than this means that the
-/// clock group does not answer.
+/// oracle does not answer.
 pub const TIMESTAMP_WAITERS_MAX: usize = 16_384;
 
-/// Longest wait for the clock group while no majority of it answers, and for one round of attempts, in milliseconds.
+/// Longest wait for the oracle while no majority of it answers, and for one round of attempts, in milliseconds.
 /// Callers must not notice an election, and a node without the others has to refuse writes within a second.
-pub const CLOCK_WAIT_MS: u64 = 800;
+pub const ORACLE_WAIT_MS: u64 = 800;
 
-/// Longest wait for the clock group while a majority of it answers, in milliseconds: a busy machine may need several
+/// Longest wait for the oracle while a majority of it answers, in milliseconds: a busy machine may need several
 /// elections.
-pub const CLOCK_ELECTIONS_MS_MAX: u64 = 10_000;
+pub const ORACLE_ELECTIONS_MS_MAX: u64 = 10_000;
 
-/// Pause after a failed attempt at the clock group, in milliseconds: much shorter than an election.
-pub const CLOCK_PAUSE_MS: u64 = 20;
+/// Pause after a failed attempt at the oracle, in milliseconds: much shorter than an election.
+pub const ORACLE_PAUSE_MS: u64 = 20;
 
-/// Silence of a member of the clock group after which the next one is asked as well, in milliseconds: less than an
+/// Silence of a member of the oracle after which the next one is asked as well, in milliseconds: less than an
 /// election takes. On a slower network it costs only a second request.
-pub const CLOCK_HEDGE_MS: u64 = 100;
+pub const ORACLE_HEDGE_MS: u64 = 100;
 
 /// Longest wait for a quorum of the timestamp oracle during an inventory, in milliseconds: several round trips between
 /// regions, and less than the caller waits.
 pub const INVENTORY_QUORUM_MS_MAX: u64 = 1_000;
 
 /// Time for which timestamps are requested through another member before the leader is tried directly again, in
-/// milliseconds: each attempt delays one request by [`CLOCK_HEDGE_MS`] while the link is still down.
-pub const CLOCK_RELAY_MS: u64 = 3_000;
+/// milliseconds: each attempt delays one request by [`ORACLE_HEDGE_MS`] while the link is still down.
+pub const ORACLE_RELAY_MS: u64 = 3_000;
 
 /// Time between two keep-alive pings on a connection to another node, in milliseconds; the same as on Raft's
 /// connections.
@@ -113,20 +113,20 @@ pub const CONNECTION_WINDOW_BYTES: u32 = 512 * STREAM_WINDOW_BYTES;
 pub const MESSAGE_BYTES_MAX: usize = phoenixmldb_types::limits::DOCUMENT_BYTES_MAX + (16 << 20);
 
 /// Memory of a put for each byte of its text, in bytes: until the put is answered, its document is in the request, the
-/// Raft log and the database, each time with a copy or two.
+/// Raft log and the database, each time with a replica or two.
 pub const PUT_COPIES_MAX: u64 = 8;
 
 /// Memory of all puts in progress on a large node, in bytes: eight of the largest documents.
 pub const PUTS_BYTES_MAX: u64 = 8 * PUT_COPIES_MAX * phoenixmldb_types::limits::DOCUMENT_BYTES_MAX as u64;
 
-/// Memory of all HTTP request bodies on a large node, in bytes: five of the longest lines of a bulk load, with their copies.
+/// Memory of all HTTP request bodies on a large node, in bytes: five of the longest lines of a bulk load, with their replicas.
 pub const REQUEST_BODIES_BYTES_MAX: u64 = 2 << 30;
 
 /// Fewest puts that must fit into the memory for puts together, in puts. A larger document is stored in pieces, like a
 /// stream.
 pub const WHOLE_PUTS_MIN: u64 = 4;
 
-/// Memory of a put that is stored in pieces, in bytes: the receive window, and one log entry with its copies.
+/// Memory of a put that is stored in pieces, in bytes: the receive window, and one log entry with its replicas.
 pub const UPLOAD_MEMORY_BYTES: u64 = 24 << 20;
 
 /// Size from which a request reserves its memory before it is received, in bytes: above a piece of a stream.

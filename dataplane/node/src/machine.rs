@@ -11,7 +11,7 @@ use phoenixmldb_executor::StateChanges;
 use phoenixmldb_raft::{CommittedEntry, ReplicatedState, SnapshotReader, StateFault, blocking};
 use phoenixmldb_runtime::blocking::run_at_process_priority;
 use phoenixmldb_shard::age::Gaps;
-use phoenixmldb_shard::clock::ClockState;
+use phoenixmldb_shard::oracle::OracleState;
 use phoenixmldb_shard::split::{Item, SplitCommand};
 use phoenixmldb_shard::txn::{TxnCommand, participant};
 use phoenixmldb_shard::{ShardCommand, apply, meta};
@@ -23,8 +23,8 @@ use phoenixmldb_types::{ShardId, Timestamp, crash_point};
 use std::path::Path;
 use std::sync::Arc;
 
-/// The clock group keeps its state beside the shards, under a number that no shard can have.
-pub const CLOCK_PARTITION: ShardId = ShardId(u32::MAX - 1);
+/// The oracle keeps its state beside the shards, under a number that no shard can have.
+pub const ORACLE_PARTITION: ShardId = ShardId(u32::MAX - 1);
 
 /// One replica of a shard.
 pub(crate) struct ShardMachine {
@@ -231,55 +231,55 @@ impl ReplicatedState for ShardMachine {
     }
 }
 
-/// One replica of the clock group.
-pub(crate) struct ClockMachine {
+/// One replica of the oracle.
+pub(crate) struct OracleMachine {
     kv: Arc<dyn Kv>,
 }
 
-impl ClockMachine {
+impl OracleMachine {
     #[must_use]
     pub(crate) fn new(kv: Arc<dyn Kv>) -> Self {
         Self { kv }
     }
 
-    fn write(&self, state: ClockState, position: &Bytes) -> Result<(), KvError> {
+    fn write(&self, state: OracleState, position: &Bytes) -> Result<(), KvError> {
         let mut batch = Batch::default();
         for (tag, value) in [(MetaTag::LastCommit, state.bound), (MetaTag::SafePoint, state.distorted_below)] {
-            batch.put(Cf::Meta, keyspace::meta(CLOCK_PARTITION, tag), value.0.to_be_bytes().to_vec());
+            batch.put(Cf::Meta, keyspace::meta(ORACLE_PARTITION, tag), value.0.to_be_bytes().to_vec());
         }
-        batch.put(Cf::Meta, keyspace::meta(CLOCK_PARTITION, MetaTag::Retention), state.gaps.to_bytes());
-        batch.put(Cf::Meta, keyspace::meta(CLOCK_PARTITION, MetaTag::Position), position.to_vec());
+        batch.put(Cf::Meta, keyspace::meta(ORACLE_PARTITION, MetaTag::Retention), state.gaps.to_bytes());
+        batch.put(Cf::Meta, keyspace::meta(ORACLE_PARTITION, MetaTag::Position), position.to_vec());
         self.kv.write(batch)
     }
 }
 
-/// The clock group's state, as far as this replica has applied the log.
-pub(crate) fn clock_state(kv: &dyn Kv) -> Result<ClockState, KvError> {
+/// The oracle's state, as far as this replica has applied the log.
+pub(crate) fn oracle_state(kv: &dyn Kv) -> Result<OracleState, KvError> {
     let view = kv.snapshot();
     let read = |tag| -> Result<Timestamp, KvError> {
-        let Some(bytes) = view.get(Cf::Meta, &keyspace::meta(CLOCK_PARTITION, tag))? else {
+        let Some(bytes) = view.get(Cf::Meta, &keyspace::meta(ORACLE_PARTITION, tag))? else {
             return Ok(Timestamp::ZERO);
         };
         let value = bytes.as_ref().try_into().map(u64::from_be_bytes);
         value.map(Timestamp).map_err(|_| KvError::damaged("clock bound", "the value is not 8 bytes long"))
     };
-    let gaps = view.get(Cf::Meta, &keyspace::meta(CLOCK_PARTITION, MetaTag::Retention))?.unwrap_or_default();
-    Ok(ClockState {
+    let gaps = view.get(Cf::Meta, &keyspace::meta(ORACLE_PARTITION, MetaTag::Retention))?.unwrap_or_default();
+    Ok(OracleState {
         bound: read(MetaTag::LastCommit)?,
         distorted_below: read(MetaTag::SafePoint)?,
         gaps: Gaps::from_bytes(&gaps)?,
     })
 }
 
-impl ReplicatedState for ClockMachine {
+impl ReplicatedState for OracleMachine {
     fn position(&mut self) -> Result<Option<Bytes>, StateFault> {
-        let key = keyspace::meta(CLOCK_PARTITION, MetaTag::Position);
+        let key = keyspace::meta(ORACLE_PARTITION, MetaTag::Position);
         self.kv.snapshot().get(Cf::Meta, &key).map_err(storage_fault("reading the timestamp oracle's applied position"))
     }
 
     fn apply(&mut self, entries: &[CommittedEntry], position: Bytes) -> Result<Vec<Bytes>, StateFault> {
         let broken = storage_fault("applying log entries to the timestamp oracle");
-        let mut state = clock_state(&*self.kv).map_err(&broken)?;
+        let mut state = oracle_state(&*self.kv).map_err(&broken)?;
         for entry in entries {
             state.apply(&entry.command).map_err(&broken)?;
         }
@@ -292,13 +292,13 @@ impl ReplicatedState for ClockMachine {
     }
 
     fn snapshot(&mut self) -> Result<Box<dyn SnapshotReader>, StateFault> {
-        let state = clock_state(&*self.kv).map_err(storage_fault("reading the timestamp oracle's snapshot"))?;
+        let state = oracle_state(&*self.kv).map_err(storage_fault("reading the timestamp oracle's snapshot"))?;
         Ok(Box::new(vec![Bytes::from(state.to_command())].into_iter()))
     }
 
     fn install(&mut self, mut chunks: Box<dyn SnapshotReader>, position: Bytes) -> Result<(), StateFault> {
         let broken = storage_fault("installing the timestamp oracle's snapshot");
-        let mut state = ClockState::default();
+        let mut state = OracleState::default();
         while let Some(chunk) = chunks.next_chunk()? {
             state.apply(&chunk).map_err(&broken)?;
         }

@@ -5,13 +5,15 @@
 //!                                                                      └─► silent or failed: through a member that names it
 //! ```
 //!
-//! A silent member is not waited for: after [`CLOCK_HEDGE_MS`] the next one is asked as well, and the first timestamp wins.
+//! A silent member is not waited for: after [`ORACLE_HEDGE_MS`] the next one is asked as well, and the first timestamp wins.
 //! Any of them is valid, because each was issued after the search began. Asking through another member keeps a node
 //! writing while only its link to the leader is down.
 //!
-//! `timestamps.rs` decides when to ask; `replicas/clock_leader.rs` answers.
+//! `timestamps.rs` decides when to ask; `replicas/oracle_leader.rs` answers.
 
-use crate::limits::{CLOCK_ELECTIONS_MS_MAX, CLOCK_HEDGE_MS, CLOCK_RELAY_MS, CLOCK_WAIT_MS, PATIENCE_DOUBLINGS_MAX};
+use crate::limits::{
+    ORACLE_ELECTIONS_MS_MAX, ORACLE_HEDGE_MS, ORACLE_RELAY_MS, ORACLE_WAIT_MS, PATIENCE_DOUBLINGS_MAX,
+};
 use crate::replicas::Replicas;
 use crate::timestamps::ClockSource;
 use async_trait::async_trait;
@@ -114,7 +116,7 @@ impl OracleSearch {
 
     fn stretched(&self, limit: Duration) -> Duration {
         let doublings = self.doublings.load(Ordering::Relaxed);
-        let is_alive = || self.wait_limit() > Duration::from_millis(CLOCK_WAIT_MS);
+        let is_alive = || self.wait_limit() > Duration::from_millis(ORACLE_WAIT_MS);
         if doublings > 0 && is_alive() { limit * (1 << doublings) } else { limit }
     }
 
@@ -122,9 +124,9 @@ impl OracleSearch {
     /// cut off itself.
     fn silence_limit_ms(&self) -> u64 {
         let election_ms = self.replicas.map().map_or(0, |map| map.settings.election_timeout_min_ms);
-        match election_ms > CLOCK_WAIT_MS && !self.replicas.misses_heartbeats() {
-            true => election_ms.min(CLOCK_ELECTIONS_MS_MAX),
-            false => CLOCK_WAIT_MS,
+        match election_ms > ORACLE_WAIT_MS && !self.replicas.misses_heartbeats() {
+            true => election_ms.min(ORACLE_ELECTIONS_MS_MAX),
+            false => ORACLE_WAIT_MS,
         }
     }
 
@@ -173,7 +175,7 @@ impl OracleSearch {
         *hint = Some(match route {
             Route::Direct(node) => Hint { member: node.name.clone(), relays_until: None },
             Route::Through(node) => {
-                let until = running.unwrap_or(now + Duration::from_millis(CLOCK_RELAY_MS));
+                let until = running.unwrap_or(now + Duration::from_millis(ORACLE_RELAY_MS));
                 Hint { member: node.name.clone(), relays_until: Some(until) }
             }
         });
@@ -189,10 +191,10 @@ impl ClockSource for OracleSearch {
     }
 
     fn wait_limit(&self) -> Duration {
-        let is_cut_off = self.replicas.is_cut_off(GroupId::CLOCK);
-        let hears_leader = !is_cut_off && self.replicas.has_copy(GroupId::CLOCK);
+        let is_cut_off = self.replicas.is_cut_off(GroupId::ORACLE);
+        let hears_leader = !is_cut_off && self.replicas.has_replica(GroupId::ORACLE);
         Duration::from_millis(match hears_leader || self.has_majority.load(Ordering::Relaxed) {
-            true => CLOCK_ELECTIONS_MS_MAX,
+            true => ORACLE_ELECTIONS_MS_MAX,
             // The replica here lost touch long ago; waiting would not help.
             false if is_cut_off => 0,
             false => self.silence_limit_ms(),
@@ -204,10 +206,10 @@ impl ClockSource for OracleSearch {
         let hint = self.hint.lock().clone();
         let nodes = map.shards.clock.iter().filter_map(|replica| map.node(&replica.node)).collect();
         let mut round = self.begin_round(nodes, hint.as_ref());
-        let hedge = Duration::from_millis(CLOCK_HEDGE_MS);
+        let hedge = Duration::from_millis(ORACLE_HEDGE_MS);
         let begun = Instant::now();
         // Ends before the caller's limit, so that the error can name the members.
-        let end = || begun + self.stretched(Duration::from_millis(CLOCK_WAIT_MS)) - hedge / 2;
+        let end = || begun + self.stretched(Duration::from_millis(ORACLE_WAIT_MS)) - hedge / 2;
         let mut asked = FuturesUnordered::new();
         while Instant::now() < end() {
             asked.extend(round.untried.pop_front().map(|route| self.ask(route, count, hint.as_ref())));

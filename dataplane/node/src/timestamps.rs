@@ -1,9 +1,9 @@
-//! Asks the clock group for timestamps. All waiting callers share one request, and requests overlap only if the oracle is distant.
+//! Asks the oracle for timestamps. All waiting callers share one request, and requests overlap only if the oracle is distant.
 //!
 //! A caller that arrives while a request is under way joins the *next* request. The one under way could return a
 //! timestamp from before a write that was acknowledged in between.
 
-use crate::limits::{CLOCK_PAUSE_MS, CLOCK_WAIT_MS, OVERLAPPING_GRANTS_MAX, TIMESTAMP_WAITERS_MAX};
+use crate::limits::{ORACLE_PAUSE_MS, ORACLE_WAIT_MS, OVERLAPPING_GRANTS_MAX, TIMESTAMP_WAITERS_MAX};
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use phoenixmldb_raft::limits::DISTANT_ROUND_TRIP_MS_MIN;
@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
-/// Reaches the clock group's leader.
+/// Reaches the oracle's leader.
 #[async_trait]
 pub trait ClockSource: Send + Sync + 'static {
     /// Returns the first of `count` consecutive timestamps, all larger than any given out before the call. Makes one
@@ -29,7 +29,7 @@ pub trait ClockSource: Send + Sync + 'static {
 
     /// How long callers wait while attempts fail. Depends on how the last attempts failed.
     fn wait_limit(&self) -> Duration {
-        Duration::from_millis(CLOCK_WAIT_MS)
+        Duration::from_millis(ORACLE_WAIT_MS)
     }
 }
 
@@ -163,7 +163,7 @@ async fn overlap(
 
 /// Makes one attempt for at least one caller, and removes those that are answered.
 async fn ask(source: &dyn ClockSource, callers: &mut VecDeque<Caller>) {
-    let patience = || source.wait_limit().max(Duration::from_millis(CLOCK_WAIT_MS));
+    let patience = || source.wait_limit().max(Duration::from_millis(ORACLE_WAIT_MS));
     let totals = callers.iter().scan(0, |total, caller| {
         *total += caller.count;
         Some(*total)
@@ -196,7 +196,7 @@ async fn ask(source: &dyn ClockSource, callers: &mut VecDeque<Caller>) {
             // Callers that have not waited long enough join the next attempt.
             expire(callers, source.wait_limit(), &reason);
             if !callers.is_empty() {
-                tokio::time::sleep(Duration::from_millis(CLOCK_PAUSE_MS)).await;
+                tokio::time::sleep(Duration::from_millis(ORACLE_PAUSE_MS)).await;
             }
         }
     }
@@ -295,7 +295,7 @@ mod tests {
         for _ in 0..2_000 {
             let timestamps = timestamps.clone();
             let asked = tokio::spawn(async move { timestamps.next().await });
-            if Instant::now() > until + Duration::from_millis(CLOCK_WAIT_MS) {
+            if Instant::now() > until + Duration::from_millis(ORACLE_WAIT_MS) {
                 after_outage.push(asked);
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
@@ -306,7 +306,7 @@ mod tests {
         }
     }
 
-    /// A clock group without a leader.
+    /// An oracle without a leader.
     struct Silence;
 
     #[async_trait]
@@ -330,10 +330,10 @@ mod tests {
             })
         };
         let first = ask();
-        tokio::time::sleep(Duration::from_millis(CLOCK_WAIT_MS / 2)).await;
+        tokio::time::sleep(Duration::from_millis(ORACLE_WAIT_MS / 2)).await;
         let second = ask();
         for waited in [first.await.unwrap(), second.await.unwrap()] {
-            assert!((CLOCK_WAIT_MS..CLOCK_WAIT_MS + 2 * CLOCK_PAUSE_MS).contains(&waited), "{waited}");
+            assert!((ORACLE_WAIT_MS..ORACLE_WAIT_MS + 2 * ORACLE_PAUSE_MS).contains(&waited), "{waited}");
         }
     }
 

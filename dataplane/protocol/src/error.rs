@@ -147,7 +147,7 @@ pub enum CoordinatorError {
     /// As `ShardUnavailable`, after an attempt whose answer was lost.
     #[error("shard {shard} has not confirmed the write: {tried}; the write may still be applied")]
     WriteInDoubt { shard: ShardId, tried: String },
-    /// The clock group gives out no timestamps.
+    /// The oracle gives out no timestamps.
     #[error("the timestamp oracle is unavailable: {reason}")]
     ClockUnavailable { reason: String },
     /// The shard has a newer shard map, which did not reach this node in time.

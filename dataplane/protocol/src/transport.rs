@@ -33,7 +33,7 @@ pub enum ReadConsistency {
 pub enum Read {
     /// The newest versions, linearizable; served by the leader.
     Newest,
-    /// At a timestamp of the clock group; served by the leader.
+    /// At a timestamp of the oracle; served by the leader.
     At(Timestamp),
     /// As `At`, for the snapshot of a transaction or query. It fails instead of leaving out a document that has been purged.
     Snapshot(Timestamp),

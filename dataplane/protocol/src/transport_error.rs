@@ -35,7 +35,7 @@ pub enum TransportError {
     /// The shard is a child of a split, and is about to be opened. Nothing has happened.
     #[error("the shard is not open yet")]
     Opening,
-    /// The node could not get a timestamp of the clock group.
+    /// The node could not get a timestamp of the oracle.
     #[error("no timestamp: {0}")]
     Clock(String),
     #[error("{0} was dropped")]

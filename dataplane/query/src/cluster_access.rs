@@ -37,6 +37,6 @@ impl ClusterAccess for QueryCoordinator {
     }
 
     async fn intact_block(&self, shard: ShardId, request: &BlocksRequest) -> std::result::Result<Vec<u8>, String> {
-        self.block_of_another_copy(shard, request).await
+        self.block_of_another_replica(shard, request).await
     }
 }

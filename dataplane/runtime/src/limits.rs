@@ -106,7 +106,7 @@ pub const RUNNING_QUERIES_PER_CORE_MIN: usize = 4;
 pub const CONCURRENCY_ROUND_MS: u64 = 10;
 
 /// Delay of the runtimes beyond which fewer queries run, in milliseconds. A request for a timestamp meets it several times, and
-/// has to be answered within the `CLOCK_HEDGE_MS` of a node.
+/// has to be answered within the `ORACLE_HEDGE_MS` of a node.
 pub const RUNTIME_LAG_MS_MAX: u64 = 25;
 
 /// Time after a lack of memory for which that number grows slowly, in milliseconds: the crowd that caused it is still retrying.

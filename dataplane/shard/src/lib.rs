@@ -23,7 +23,7 @@
 //! | [`value_directories`] | adds the entries of a build, and removes those of a dropped index |
 //! | [`age`] | how old a version certainly is, whatever clocks have done |
 //! | [`containers`] | a deleted container stays deleted |
-//! | [`clock`] | the clock group, which gives out timestamps |
+//! | [`oracle`] | the oracle, which gives out timestamps |
 //! | [`snapshot`] | copies a shard to another replica |
 //! | [`split`] | hands a shard's state over to new, smaller shards |
 //! | [`meta`] | timestamps and hash range of the shard itself |
@@ -39,7 +39,6 @@
 pub mod age;
 pub mod apply;
 pub mod change;
-pub mod clock;
 pub mod columns;
 pub mod command;
 pub mod containers;
@@ -51,6 +50,7 @@ pub mod indexes;
 pub mod limits;
 pub mod meta;
 mod migrations;
+pub mod oracle;
 pub mod outcome;
 pub mod purge;
 pub mod read;

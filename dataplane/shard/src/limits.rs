@@ -19,9 +19,9 @@ pub const SESSIONS_FORGOTTEN_MAX: usize = 256;
 /// only a faulty client gets here. It loses the oldest ones.
 pub const SESSION_OUTCOMES_MAX: u64 = 10_000;
 
-/// By how much the clock group raises its bound at a time, in milliseconds: seldom enough that most requests for
+/// By how much the oracle raises its bound at a time, in milliseconds: seldom enough that most requests for
 /// timestamps need no consensus. After a change of leader, timestamps may be ahead of the wall clock by as much.
-pub const CLOCK_WINDOW_MS: u64 = 3_000;
+pub const ORACLE_WINDOW_MS: u64 = 3_000;
 
 /// Step of the time of day that counts as a jump, in milliseconds: twice the difference that is tolerated between a
 /// node's clock and the others.

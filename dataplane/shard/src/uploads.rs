@@ -16,7 +16,7 @@ use phoenixmldb_store::upload::{self, Upload};
 use phoenixmldb_store::{Cf, KvError, Snapshot};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 
-/// `begun` is a timestamp of the clock group, and names the upload.
+/// `begun` is a timestamp of the oracle, and names the upload.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum UploadCommand {
     /// Stores blocks behind the `first` ones that the upload has. Refused with [`Refusal::Expired`] if it has fewer, or is closed.
@@ -90,7 +90,7 @@ fn add(
 ) -> Result<Outcome, KvError> {
     let present = match upload::get(overlay, shard, begun)? {
         Some(Upload::Open { document: of, blocks }) if of == document => Some(blocks),
-        // A timestamp that is not from the clock group could be that of a version.
+        // A timestamp that is not from the oracle could be that of a version.
         None if overlay.scan(Cf::Block, keyspace::blocks(&document, begun)).next().is_none() => Some(0),
         Some(Upload::Open { .. } | Upload::Closed) | None => None,
     };

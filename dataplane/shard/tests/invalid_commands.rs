@@ -115,7 +115,7 @@ fn a_wrong_anchor_does_not_resolve_a_lock() {
 }
 
 #[test]
-fn a_start_that_is_not_from_the_clock_group_is_refused() {
+fn a_start_that_is_not_from_the_oracle_is_refused() {
     let kv = prepared();
     let before = kv.dump();
     // The start is after the commit.

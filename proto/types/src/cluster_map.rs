@@ -33,9 +33,9 @@ use std::sync::Arc;
 pub struct Settings {
     /// Number of shards that the cluster forms with. Splits add to it.
     pub shard_count: u32,
-    /// Number of copies of each shard.
+    /// Number of replicas of each shard.
     pub replication_factor: u32,
-    /// How far the fullest node may be above the mean before copies move, as a fraction.
+    /// How far the fullest node may be above the mean before replicas move, as a fraction.
     pub rebalance_threshold: f64,
     /// Shortest election timeout, in milliseconds.
     pub election_timeout_min_ms: u64,
@@ -50,7 +50,7 @@ pub struct Settings {
     /// Number of data nodes that have to be up before shards are placed for the first time. 0: all peers that `init`
     /// names.
     pub expect_data_nodes: u32,
-    /// How long a data node may be silent before it counts as lost, and its copies are made again on other nodes, in
+    /// How long a data node may be silent before it counts as lost, and its replicas are made again on other nodes, in
     /// milliseconds.
     #[serde(skip_serializing_if = "is_repair_default")]
     pub repair_after_ms: u64,
@@ -137,7 +137,7 @@ pub struct MapNode {
     pub controller: bool,
     /// True if the node holds shards.
     pub data: bool,
-    /// Where the node stands: copies of a shard are spread over zones. Empty when unknown.
+    /// Where the node stands: replicas of a shard are spread over zones. Empty when unknown.
     pub zone: String,
 }
 
@@ -391,7 +391,7 @@ pub struct ClusterMap {
     pub incarnation: String,
     /// Grows with every change of the map.
     pub version: u64,
-    /// Where the shards and their copies are.
+    /// Where the shards and their replicas are.
     pub shards: ShardMap,
     /// All nodes, also those that are down.
     pub nodes: Vec<MapNode>,

@@ -130,7 +130,7 @@ codes! {
     NoQuorum = "NO_QUORUM", Retry::Elsewhere;
     /// No replica of the shard answered in time.
     ShardUnavailable = "SHARD_UNAVAILABLE", Retry::After { ms: 200 };
-    /// There is no timestamp for the request, because the clock group has no quorum within reach.
+    /// There is no timestamp for the request, because the oracle has no quorum within reach.
     ClockUnavailable = "CLOCK_UNAVAILABLE", Retry::After { ms: 200 };
     /// The control group has no quorum within reach; documents are still served.
     ControlUnavailable = "CONTROL_UNAVAILABLE", Retry::After { ms: 500 };

@@ -36,15 +36,15 @@ impl fmt::Display for ShardId {
     }
 }
 
-/// Number of a Raft group: the control group, the clock group, or the group of a shard.
+/// Number of a Raft group: the control group, the oracle, or the group of a shard.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Debug)]
 pub struct GroupId(pub u32);
 
 impl GroupId {
     /// The control group, which holds nodes, containers, settings and the shard map.
     pub const CONTROL: Self = Self(0);
-    /// The clock group, which gives out timestamps.
-    pub const CLOCK: Self = Self(1);
+    /// The oracle, which gives out timestamps.
+    pub const ORACLE: Self = Self(1);
     /// Has no members. The log engine stores a fact about the whole node in place of its vote.
     pub const NODE: Self = Self(2);
     /// The group of shard 0. Smaller numbers are for groups of the cluster itself.
@@ -68,7 +68,7 @@ impl fmt::Display for GroupId {
         match (*self, self.as_shard()) {
             (_, Some(shard)) => write!(f, "shard-{shard}"),
             (Self::CONTROL, None) => f.write_str("control"),
-            (Self::CLOCK, None) => f.write_str("clock"),
+            (Self::ORACLE, None) => f.write_str("clock"),
             (Self(other), None) => write!(f, "group-{other}"),
         }
     }
@@ -137,7 +137,7 @@ impl ContainerId {
 pub struct TxnId {
     /// The shard that holds the transaction record.
     pub anchor: ShardId,
-    /// No other transaction has it, because the clock group gives out each timestamp once.
+    /// No other transaction has it, because the oracle gives out each timestamp once.
     pub start_ts: Timestamp,
 }
 
@@ -317,7 +317,7 @@ mod tests {
     fn groups_know_their_shard() {
         assert_eq!(GroupId::shard(ShardId(7)).as_shard(), Some(ShardId(7)));
         assert_eq!(GroupId::CONTROL.as_shard(), None);
-        assert_eq!(GroupId::CLOCK.to_string(), "clock");
+        assert_eq!(GroupId::ORACLE.to_string(), "clock");
         assert_eq!(GroupId::shard(ShardId(7)).to_string(), "shard-7");
     }
 

@@ -9,7 +9,7 @@
 //! | shard key | the value in a document that decides its shard, in a container with a path to one |
 //! | directory | of a container with shard keys: for each document name the hash that decides the shard |
 //! | epoch | version of the shard map; only ever grows |
-//! | timestamp | position in the cluster's single order of commits, given out by the clock group |
+//! | timestamp | position in the cluster's single order of commits, given out by the oracle |
 //! | timeline | the history of commits between two accepted losses of data |
 //! | incarnation | uuid of one life of a cluster; a restored cluster is another one |
 //!

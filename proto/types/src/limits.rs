@@ -58,7 +58,7 @@ pub const DEPARTURES_PER_NODE_MAX: usize = 2;
 /// Most children of one split, in shards: each gets all sessions of its parent, and all are filled at the same time.
 pub const SPLIT_CHILDREN_MAX: u32 = 16;
 
-/// Most copies of a shard, in replicas: 7 copies survive the loss of 3, and more only make every write slower.
+/// Highest replication factor, in replicas: 7 survive the loss of 3, and more only make every write slower.
 pub const REPLICATION_FACTOR_MAX: u32 = 7;
 
 /// Largest document in one message, in bytes of text: its encoded form has to fit into one log entry.

@@ -53,7 +53,7 @@ bugs! {
     SnapshotWithoutSessions = "snapshot-without-sessions",
     /// The result of applying the log depends on how entries were batched.
     ApplyByBatch = "apply-by-batch",
-    /// A new leader of the clock group begins at its own clock, and not above the timestamps of earlier leaders.
+    /// A new leader of the oracle begins at its own clock, and not above the timestamps of earlier leaders.
     ClockBelowBound = "clock-below-bound",
     /// A reader does not wait for writes that may still commit below its timestamp.
     ReadPastWrites = "read-past-writes",

@@ -94,24 +94,24 @@ impl HashRange {
     }
 }
 
-/// One copy of a shard.
+/// One replica of a shard.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Debug)]
 pub struct Replica {
-    /// The node that has the copy.
+    /// The node that has the replica.
     pub node: NodeName,
-    /// Identity of the disk that has the copy. After that disk was lost, the node has no copy, although its name is the
+    /// Identity of the disk that has the replica. After that disk was lost, the node has no replica, although its name is the
     /// same.
     pub raft_id: RaftId,
 }
 
-/// One shard, and where its copies are.
+/// One shard, and where its replicas are.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, Debug)]
 pub struct Shard {
     /// The shard's number.
     pub id: ShardId,
     /// The hashes of the documents that belong to the shard.
     pub range: HashRange,
-    /// The copies that vote. The first one should lead.
+    /// The replicas that vote. The first one should lead.
     pub replicas: Vec<Replica>,
     /// The epoch in which this shard's range or replicas last changed.
     pub epoch: Epoch,
@@ -133,7 +133,7 @@ pub struct Split {
 
 /// The timestamp oracle has lost its majority for good, and was restarted from one replica.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Debug)]
-pub struct ClockRestart {
+pub struct OracleRestart {
     /// The epoch in which that was decided.
     pub epoch: Epoch,
     /// The lost replicas may have issued any smaller timestamp.
@@ -157,7 +157,7 @@ pub struct DataLoss {
     pub is_repaired: bool,
 }
 
-/// Where all shards are, at one epoch. Only the control plane changes the map; all other nodes have copies of it.
+/// Where all shards are, at one epoch. Only the control plane changes the map; all other nodes have replicas of it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, Debug, Default)]
 pub struct ShardMap {
     /// Version of this map.
@@ -165,12 +165,12 @@ pub struct ShardMap {
     /// The shards, in the order of their numbers. Every hash is in exactly one of them. Empty while the cluster is
     /// forming.
     pub shards: Vec<Shard>,
-    /// The copies of the clock group that vote.
+    /// The replicas of the oracle that vote.
     pub clock: Vec<Replica>,
-    /// The epoch in which the copies of the clock group last changed; 0 if they never did.
+    /// The epoch in which the replicas of the oracle last changed; 0 if they never did.
     #[serde(default, skip_serializing_if = "Epoch::is_zero")]
     pub clock_epoch: Epoch,
-    /// Shards that go on from a single copy, because all others are lost for good, and the epoch in which that was decided.
+    /// Shards that go on from a single replica, because all others are lost for good, and the epoch in which that was decided.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub alone: BTreeMap<ShardId, Epoch>,
     /// The splits in progress, oldest first.
@@ -190,7 +190,7 @@ pub struct ShardMap {
     pub losses: Vec<DataLoss>,
     /// The last restart of the timestamp oracle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub clock_restart: Option<ClockRestart>,
+    pub clock_restart: Option<OracleRestart>,
     /// Disks that were given up together with the quorum of the control group or the oracle. No Raft group listens to them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub abandoned: BTreeSet<RaftId>,
@@ -203,8 +203,8 @@ impl ShardMap {
     /// Restarts the timestamp oracle from one replica, at `floor` or above.
     pub fn restart_oracle(&mut self, replica: Replica, floor: Timestamp) {
         let floor = floor.max(self.timestamp_floor());
-        self.place(GroupId::CLOCK, vec![replica]);
-        self.clock_restart = Some(ClockRestart { epoch: self.epoch, floor });
+        self.place(GroupId::ORACLE, vec![replica]);
+        self.clock_restart = Some(OracleRestart { epoch: self.epoch, floor });
     }
 
     /// The shard that holds `hash`; `None` while the cluster is forming.
@@ -238,24 +238,24 @@ impl ShardMap {
         self.shard(id).or_else(|| self.split_of(id)?.children.iter().find(|child| child.id == id))
     }
 
-    /// The groups of all placed shards and the clock group, with their replicas. Empty while the cluster is forming.
+    /// The groups of all placed shards and the oracle, with their replicas. Empty while the cluster is forming.
     pub fn groups(&self) -> impl Iterator<Item = (GroupId, &[Replica])> {
-        let clock = (!self.clock.is_empty()).then_some((GroupId::CLOCK, &self.clock[..]));
+        let clock = (!self.clock.is_empty()).then_some((GroupId::ORACLE, &self.clock[..]));
         self.all_placed().map(|shard| (GroupId::shard(shard.id), &shard.replicas[..])).chain(clock)
     }
 
-    /// The copies of a shard's group or of the clock group. Empty for other groups, and for a shard that does not
+    /// The replicas of a shard's group or of the oracle. Empty for other groups, and for a shard that does not
     /// exist.
     #[must_use]
-    pub fn copies(&self, group: GroupId) -> &[Replica] {
+    pub fn replicas_of(&self, group: GroupId) -> &[Replica] {
         match group.as_shard() {
             Some(shard) => self.placed(shard).map_or(&[], |placed| &placed.replicas),
-            None if group == GroupId::CLOCK => &self.clock,
+            None if group == GroupId::ORACLE => &self.clock,
             None => &[],
         }
     }
 
-    /// The epoch in which the copies of a group last changed.
+    /// The epoch in which the replicas of a group last changed.
     #[must_use]
     pub fn epoch_of(&self, group: GroupId) -> Epoch {
         match group.as_shard() {
@@ -264,7 +264,7 @@ impl ShardMap {
         }
     }
 
-    /// Gives a group new copies and starts a new epoch. Does nothing for a group that is not in the map.
+    /// Gives a group new replicas and starts a new epoch. Does nothing for a group that is not in the map.
     pub fn place(&mut self, group: GroupId, replicas: Vec<Replica>) {
         let epoch = Epoch(self.epoch.0 + 1);
         let (placed, since) = match group.as_shard() {
@@ -272,24 +272,24 @@ impl ShardMap {
                 Some(shard) => (&mut shard.replicas, &mut shard.epoch),
                 None => return,
             },
-            None if group == GroupId::CLOCK => (&mut self.clock, &mut self.clock_epoch),
+            None if group == GroupId::ORACLE => (&mut self.clock, &mut self.clock_epoch),
             None => return,
         };
         (*placed, *since, self.epoch) = (replicas, epoch, epoch);
     }
 
-    /// Places a shard on this copy alone: the other copies are lost for good. Does nothing for a shard that is not in the map.
-    pub fn leave_alone(&mut self, shard: ShardId, copy: Replica) {
+    /// Places a shard on this replica alone: the other replicas are lost for good. Does nothing for a shard that is not in the map.
+    pub fn leave_alone(&mut self, shard: ShardId, replica: Replica) {
         if self.shard(shard).is_some() {
-            self.place(GroupId::shard(shard), vec![copy]);
+            self.place(GroupId::shard(shard), vec![replica]);
             self.alone.insert(shard, self.epoch);
         }
     }
 
-    /// The epoch in which a group was left with a single copy. `None`: it was not, or has been placed anew since.
+    /// The epoch in which a group was left with a single replica. `None`: it was not, or has been placed anew since.
     #[must_use]
     pub fn alone_since(&self, group: GroupId) -> Option<Epoch> {
-        if group == GroupId::CLOCK {
+        if group == GroupId::ORACLE {
             return self.clock_restart.map(|restart| restart.epoch).filter(|since| *since == self.clock_epoch);
         }
         let shard = self.shard(group.as_shard()?)?;
@@ -302,7 +302,7 @@ impl ShardMap {
         !self.shards.is_empty()
     }
 
-    /// Checks that every hash is in exactly one shard, and that no shard has two copies on one node.
+    /// Checks that every hash is in exactly one shard, and that no shard has two replicas on one node.
     ///
     /// Error: the broken rule in words.
     pub fn check(&self) -> Result<(), String> {
@@ -393,30 +393,33 @@ mod tests {
 
     #[test]
     fn placing_a_group_starts_a_new_epoch() {
-        let copy = |id: u64| Replica { node: NodeName::parse(&format!("node{id}")).unwrap(), raft_id: RaftId(id) };
+        let replica = |id: u64| Replica { node: NodeName::parse(&format!("node{id}")).unwrap(), raft_id: RaftId(id) };
         let shard = |id: u32| Shard {
             id: ShardId(id),
             range: HashRange::even(2)[id as usize],
-            replicas: vec![copy(1)],
+            replicas: vec![replica(1)],
             epoch: Epoch(1),
         };
-        let (shards, clock) = (vec![shard(0), shard(1)], vec![copy(1)]);
+        let (shards, clock) = (vec![shard(0), shard(1)], vec![replica(1)]);
         let mut map = ShardMap { epoch: Epoch(4), shards, clock, ..ShardMap::default() };
         let [second, stranger] = [1, 7].map(|id| GroupId::shard(ShardId(id)));
-        map.place(second, vec![copy(2)]);
-        map.place(GroupId::CLOCK, vec![copy(3)]);
+        map.place(second, vec![replica(2)]);
+        map.place(GroupId::ORACLE, vec![replica(3)]);
         let before = map.clone();
-        map.place(stranger, vec![copy(4)]);
-        map.place(GroupId::CONTROL, vec![copy(4)]);
+        map.place(stranger, vec![replica(4)]);
+        map.place(GroupId::CONTROL, vec![replica(4)]);
         assert_eq!(map, before, "these groups are not in the map");
         assert_eq!((map.epoch, map.shards[0].epoch, map.shards[1].epoch), (Epoch(6), Epoch(1), Epoch(5)));
-        assert_eq!((map.clock_epoch, map.copies(second), map.copies(stranger)), (Epoch(6), &[copy(2)][..], &[][..]));
+        assert_eq!(
+            (map.clock_epoch, map.replicas_of(second), map.replicas_of(stranger)),
+            (Epoch(6), &[replica(2)][..], &[][..])
+        );
         let placed: Vec<(GroupId, &[Replica])> = map.groups().collect();
-        assert_eq!(placed[1..], [(second, &[copy(2)][..]), (GroupId::CLOCK, &[copy(3)][..])]);
+        assert_eq!(placed[1..], [(second, &[replica(2)][..]), (GroupId::ORACLE, &[replica(3)][..])]);
         assert_eq!(ShardMap::default().groups().count(), 0);
-        map.leave_alone(ShardId(1), copy(2));
-        assert_eq!((map.alone_since(second), map.alone_since(GroupId::CLOCK)), (Some(Epoch(7)), None));
-        map.place(second, vec![copy(2), copy(3)]);
+        map.leave_alone(ShardId(1), replica(2));
+        assert_eq!((map.alone_since(second), map.alone_since(GroupId::ORACLE)), (Some(Epoch(7)), None));
+        map.place(second, vec![replica(2), replica(3)]);
         assert_eq!(map.alone_since(second), None, "it has other copies since");
     }
 

@@ -72,7 +72,7 @@ impl ShardMap {
         let Some(split) = self.splits.iter_mut().find(is_wanted) else { return };
         split.is_canceled = true;
         let parent = GroupId::shard(parent);
-        self.place(parent, self.copies(parent).to_vec());
+        self.place(parent, self.replicas_of(parent).to_vec());
     }
 
     /// Replaces the parent with its children.

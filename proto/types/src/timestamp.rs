@@ -1,4 +1,4 @@
-//! Timestamps order everything that is committed in a cluster. The clock group gives them out.
+//! Timestamps order everything that is committed in a cluster. The oracle gives them out.
 //!
 //! A timestamp is a time in milliseconds and a counter, in one 64-bit number. Each is given out once, and a later one
 //! is larger. Nodes never compare timestamps with their own clocks: timeouts of transactions and sessions are

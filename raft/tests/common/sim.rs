@@ -62,7 +62,7 @@ impl SimNode {
     }
 }
 
-/// A copy of a node's disk.
+/// A replica of a node's disk.
 pub struct Image {
     log: SimImage,
     state: Kept,
@@ -178,14 +178,14 @@ impl Sim {
         };
         let transport = net.transport("sim", id);
         let groups = Groups::new(config, Arc::new(node.log.clone()), transport);
-        let group = groups.open_copy(GROUP, Box::new(node.toy.clone()), shape.nodes > 1).await?;
+        let group = groups.open_replica(GROUP, Box::new(node.toy.clone()), shape.nodes > 1).await?;
         net.attach(&groups);
         node.running = Some(Running { groups, group, dying });
         Ok(())
     }
 
-    /// Removes the copy from a running node, and opens an empty one.
-    pub async fn replace_copy(&mut self, at: usize) {
+    /// Removes the replica from a running node, and opens an empty one.
+    pub async fn replace_replica(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let running = node.running.as_mut().expect("the node is up");
         running.groups.remove(GROUP).await.unwrap();

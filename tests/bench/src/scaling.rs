@@ -75,7 +75,7 @@ async fn oracle(folder: &Path, length: Duration) -> Result<Sample> {
         || GrpcTransport::new(map.cluster_id.to_string(), 0, Addresses::default(), tokio::runtime::Handle::current());
     let grant = |transport: Arc<GrpcTransport>, peer: Peer| async move {
         let count = Bytes::copy_from_slice(&16_u32.to_be_bytes());
-        Ok(transport.call(&peer, Lane::Urgent, GroupId::CLOCK, Kind::Request, count).await.map(drop)?)
+        Ok(transport.call(&peer, Lane::Urgent, GroupId::ORACLE, Kind::Request, count).await.map(drop)?)
     };
     for node in &map.nodes {
         let peer = Peer { raft_id: node.raft_id.0, name: node.name.to_string(), address: node.peer_address.clone() };

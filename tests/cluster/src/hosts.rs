@@ -284,11 +284,11 @@ impl Hosts {
         }
     }
 
-    /// Waits until all shards have three equal copies.
-    pub async fn until_copies_are_equal(&self) {
+    /// Waits until all shards have three equal replicas.
+    pub async fn until_replicas_are_equal(&self) {
         crate::until("every shard has three equal copies", || async {
             let (code, checked, _) = self.run(1, "phoenixmldb-cluster check --shards");
-            crate::shows_equal_copies(&checked) && code == 0
+            crate::shows_equal_replicas(&checked) && code == 0
         })
         .await;
     }

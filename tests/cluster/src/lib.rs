@@ -217,23 +217,23 @@ pub async fn until<F: Future<Output = bool>>(what: &str, condition: impl FnMut()
     within(Duration::from_secs(60), what, condition).await;
 }
 
-/// Whether the output of `check --shards` shows three equal copies of every shard.
+/// Whether the output of `check --shards` shows three equal replicas of every shard.
 ///
 /// # Panics
 ///
-/// If it shows copies that differ.
+/// If it shows replicas that differ.
 #[must_use]
-pub fn shows_equal_copies(checked: &str) -> bool {
+pub fn shows_equal_replicas(checked: &str) -> bool {
     assert!(!checked.contains("DIFFERENT"), "{checked}");
     let shards = Vec::from_iter(checked.lines().filter(|line| line.starts_with(|c: char| c.is_ascii_digit())));
     !shards.is_empty() && shards.iter().all(|shard| shard.contains("3 equal"))
 }
 
-/// Waits until all shards have three equal copies. The check fails while a copy is being created or is starting.
-pub async fn until_copies_are_equal(at: &[String]) {
+/// Waits until all shards have three equal replicas. The check fails while a replica is being created or is starting.
+pub async fn until_replicas_are_equal(at: &[String]) {
     until("every shard has three equal copies", || async {
         let output = cli(at, &["check", "--shards"]);
-        shows_equal_copies(&String::from_utf8_lossy(&output.stdout)) && output.status.success()
+        shows_equal_replicas(&String::from_utf8_lossy(&output.stdout)) && output.status.success()
     })
     .await;
 }

@@ -1,8 +1,8 @@
-//! The comparison of replicas: a copy that differs is found, and reported until it is equal again.
+//! The comparison of replicas: a replica that differs is found, and reported until it is equal again.
 
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::{
-    SHARDS, SMALL_CLUSTER, cli, formed, healthy, ok, refused, turn, until, until_copies_are_equal,
+    SHARDS, SMALL_CLUSTER, cli, formed, healthy, ok, refused, turn, until, until_replicas_are_equal,
 };
 use phoenixmldb_engine::RocksEngine;
 use phoenixmldb_local::LocalCluster;
@@ -20,9 +20,9 @@ fn change_stopped_node(folder: &std::path::Path, node: &str, change: impl FnOnce
     engine.flush().unwrap();
 }
 
-/// Compares all copies. Returns the exit code and the output. A node that has just started needs a moment before it
+/// Compares all replicas. Returns the exit code and the output. A node that has just started needs a moment before it
 /// answers.
-async fn compare_copies(at: &[String]) -> (Option<i32>, String) {
+async fn compare_replicas(at: &[String]) -> (Option<i32>, String) {
     let mut compared = (None, String::new());
     until("all copies answer", || {
         let output = cli(at, &["check", "--shards"]);
@@ -34,7 +34,7 @@ async fn compare_copies(at: &[String]) -> (Option<i32>, String) {
 }
 
 #[tokio::test]
-async fn a_copy_that_differs_is_reported_until_it_is_equal_again() {
+async fn a_replica_that_differs_is_reported_until_it_is_equal_again() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
@@ -44,7 +44,7 @@ async fn a_copy_that_differs_is_reported_until_it_is_equal_again() {
         client.put_document("orders", &format!("{number}.xml"), format!("<o>{number}</o>")).await.unwrap();
     }
     let at = cluster.endpoints();
-    until_copies_are_equal(&at).await;
+    until_replicas_are_equal(&at).await;
     // An election under the writes leaves the leaders uneven for a moment.
     until("the status reports no difference", || async {
         let output = cli(&at, &["status", "--check"]);
@@ -52,7 +52,7 @@ async fn a_copy_that_differs_is_reported_until_it_is_equal_again() {
     })
     .await;
 
-    // A copy that does not answer is not reported as different.
+    // A replica that does not answer is not reported as different.
     cluster.nodes[2].stop().unwrap();
     let output = cli(&at[..2], &["check", "--shards"]);
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -61,7 +61,7 @@ async fn a_copy_that_differs_is_reported_until_it_is_equal_again() {
     cluster.nodes[2].start().unwrap();
     healthy(&client).await;
 
-    let (code, text) = compare_copies(&at).await;
+    let (code, text) = compare_replicas(&at).await;
     assert_eq!((code, text.matches("DIFFERENT").count()), (Some(1), 1), "{text}");
     // The cluster remembers the difference: every node reports it, and so does the next control leader.
     for node in &at {
@@ -102,7 +102,7 @@ async fn a_copy_that_differs_is_reported_until_it_is_equal_again() {
             && ok(&cli(&at, &["members"])).matches("healthy").count() == 3
     })
     .await;
-    let (code, equal) = compare_copies(&at).await;
+    let (code, equal) = compare_replicas(&at).await;
     assert_eq!((code, equal.matches("3 equal").count()), (Some(0), SHARDS), "{equal}");
     healthy(&client).await;
     assert!(ok(&cli(&at, &["events"])).contains("all replicas are identical again"));

@@ -5,7 +5,9 @@ use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClusterClientOptions, Credentials, Tls};
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, write_private};
-use phoenixmldb_cluster_tests::{SHARDS, SMALL_CLUSTER, cli, formed, ok, refused, turn, until, until_copies_are_equal};
+use phoenixmldb_cluster_tests::{
+    SHARDS, SMALL_CLUSTER, cli, formed, ok, refused, turn, until, until_replicas_are_equal,
+};
 use phoenixmldb_local::LocalCluster;
 use std::cell::RefCell;
 
@@ -18,7 +20,7 @@ async fn a_secured_cluster_recovers_in_place_from_one_of_three_nodes() {
     open.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     write(&open, 1).await;
     let at = cluster.endpoints();
-    until_copies_are_equal(&at).await;
+    until_replicas_are_equal(&at).await;
 
     let ca = folder.path().join("ca.crt");
     let ca_file = ca.display().to_string();

@@ -90,7 +90,7 @@ enum Role {
     Anchor,
     /// Leads the other shard.
     Leader,
-    /// Has a copy of the other shard, and does not lead it.
+    /// Has a replica of the other shard, and does not lead it.
     Follower,
     /// Leads the control plane.
     Control,
@@ -183,7 +183,7 @@ impl Drill {
         self.until_answer(&format!("get crash {name} --consistency strong"), |_| true).await.trim().to_owned()
     }
 
-    /// Two documents on different shards, and a node that can coordinate without a copy of the second.
+    /// Two documents on different shards, and a node that can coordinate without a replica of the second.
     async fn parties(&self) -> (String, String, u32, Place) {
         let anchor = self.place("a.xml").await;
         for candidate in 0.. {
@@ -315,5 +315,5 @@ async fn a_commit_survives_a_crash_at_any_step() {
     }
     println!("{} deaths {by_role:?}: both documents or neither, locks gone after {longest:?} at most", cases.len());
     // The replicas of the last victim may still be starting.
-    drill.hosts.until_copies_are_equal().await;
+    drill.hosts.until_replicas_are_equal().await;
 }

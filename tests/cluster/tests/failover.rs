@@ -1,10 +1,10 @@
-//! Kills nodes under load: no acknowledged write is lost, no client sees an error, and all copies stay equal.
+//! Kills nodes under load: no acknowledged write is lost, no client sees an error, and all replicas stay equal.
 
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::{
     SMALL_CLUSTER, cli, drill_size, formed, healthy, is_long_run, ok, turn_or_alone_if_long, until,
-    until_copies_are_equal,
+    until_replicas_are_equal,
 };
 use phoenixmldb_drills::load::{Load, Shape, lost};
 use phoenixmldb_local::LocalCluster;
@@ -95,5 +95,5 @@ async fn killed_nodes_lose_no_acknowledged_write() {
     if is_long_run() {
         assert!(quantile(&waits, 50) < 500 && quantile(&waits, 99) < 2_000, "{}", distribution(&waits));
     }
-    until_copies_are_equal(&cluster.endpoints()).await;
+    until_replicas_are_equal(&cluster.endpoints()).await;
 }

@@ -65,7 +65,7 @@ async fn a_full_disk_makes_a_node_read_only_until_there_is_room() {
 
     (1..=3).for_each(|host| fill(&hosts, host, None));
     until("writes are taken again", || async { put(2, 42).0 == 0 }).await;
-    hosts.until_copies_are_equal().await;
+    hosts.until_replicas_are_equal().await;
     assert!((1..=3).all(|host| !hosts.has_ended(host)), "no process has ended");
 
     // The allocation fails, but only after it has taken all the space, including what is reserved for root.

@@ -92,7 +92,7 @@ async fn an_index_is_built_while_clients_write_and_a_node_restarts() {
     let (code, error) = refused(&cli(&endpoints, &["index", "drop", "orders", "total"]));
     assert!(code == 1 && error.contains("its indexes: numbers"), "{error}");
 
-    // All copies are equal, and a cluster that starts anew still has the index.
+    // All replicas are equal, and a cluster that starts anew still has the index.
     let checked = ok(&cli(&endpoints, &["check", "--shards"]));
     assert_eq!(checked.matches("3 equal").count(), 4, "{checked}");
     cluster.stop().unwrap();

@@ -213,7 +213,7 @@ fn damage(data: &Path, shard: u32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_block_is_repaired_from_another_copy_or_named() {
+async fn a_damaged_block_is_repaired_from_another_replica_or_named() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, &["--shards", "1"]].concat()).unwrap();
@@ -222,7 +222,7 @@ async fn a_damaged_block_is_repaired_from_another_copy_or_named() {
     let (text, at) = (catalog(200), cluster.endpoints());
     let shard = client.put_document("shop", "a.xml", text.clone()).await.unwrap().document.unwrap().shard;
     let run = |args: &[&str]| ok(&tokio::task::block_in_place(|| cli(&at, args)));
-    // The comparison also waits until every copy has the document.
+    // The comparison also waits until every replica has the document.
     assert_eq!(run(&["check", "--shards"]).matches("3 equal").count(), 1);
 
     let group = GroupId::shard(ShardId(shard)).to_string();

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
 use phoenixmldb_cluster_tests::{
-    SMALL_CLUSTER, cli, formed, healthy, http, ok, refused, small_single, stored, turn, until, until_copies_are_equal,
+    SMALL_CLUSTER, cli, formed, healthy, http, ok, refused, small_single, stored, turn, until, until_replicas_are_equal,
 };
 use phoenixmldb_local::LocalCluster;
 use std::path::Path;
@@ -105,7 +105,7 @@ async fn a_node_without_its_log_catches_up_from_the_others() {
     delete_logs(&folder.path().join("node1"));
     node.start().unwrap();
     http::until_ok(&node.client, "/ready?caught-up").await;
-    until_copies_are_equal(&cluster.endpoints()).await;
+    until_replicas_are_equal(&cluster.endpoints()).await;
     cluster.node("node2").unwrap().kill().unwrap();
     client.put_document("c", "b.xml", "<b/>").await.unwrap();
     assert_eq!(stored(&client, "c", "a.xml").await.as_deref(), Some("<a/>"));

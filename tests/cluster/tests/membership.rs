@@ -4,7 +4,7 @@ use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, ClusterClientOptions, RetryPolicy};
 use phoenixmldb_cluster_tests::{
     PATIENT_TIMEOUTS, SMALL_CLUSTER, cli, client, formed, healthy, http, metrics, ok, refused, run_server, turn, until,
-    until_copies_are_equal,
+    until_replicas_are_equal,
 };
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use std::path::Path;
@@ -179,7 +179,7 @@ async fn nodes_are_found_again_after_their_ports_change(cluster: &mut LocalClust
         client.put_document("orders", &format!("{number}.xml"), "<o/>").await.unwrap();
     }
     let at = cluster.endpoints();
-    until_copies_are_equal(&at).await;
+    until_replicas_are_equal(&at).await;
     let events = ok(&cli(&at, &["events"]));
     assert!(events.contains("node3") && events.contains(&format!("to {}", cluster.nodes[2].peer)), "{events}");
 
@@ -196,7 +196,7 @@ async fn nodes_are_found_again_after_their_ports_change(cluster: &mut LocalClust
     }
     let client = formed(cluster).await;
     client.put_document("orders", "after.xml", "<o/>").await.unwrap();
-    until_copies_are_equal(&cluster.endpoints()).await;
+    until_replicas_are_equal(&cluster.endpoints()).await;
     assert_eq!(client.get_container("orders").await.unwrap().documents, 21);
 }
 
@@ -261,8 +261,8 @@ async fn nodes_of_other_clusters_are_refused_and_counted(folder: &Path, cluster:
 async fn clusters_with_the_same_id_never_touch_each_other() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let one_copy = [SMALL_CLUSTER, &["--replicas", "1"]].concat();
-    let mut cluster = LocalCluster::split(folder.path(), 1, 2, &one_copy).unwrap();
+    let one_replica = [SMALL_CLUSTER, &["--replicas", "1"]].concat();
+    let mut cluster = LocalCluster::split(folder.path(), 1, 2, &one_replica).unwrap();
     let seen = formed(&mut cluster).await.get_cluster().await.unwrap();
     // The node that does not give out timestamps dies, and a node of another cluster with the same id takes over its
     // address.
@@ -293,7 +293,7 @@ async fn clusters_with_the_same_id_never_touch_each_other() {
     let options =
         ClusterClientOptions { nodes, request_timeout, retry_policy, no_discovery: true, ..Default::default() };
     let ours = Client::new(options).unwrap();
-    // Both calls fail because some shards have no copy left. Only what they did to the other cluster matters here.
+    // Both calls fail because some shards have no replica left. Only what they did to the other cluster matters here.
     drop(ours.create_container("ours", ContainerOptions::default(), false).await);
     until("the shards that are left take writes", || async {
         let names = Vec::from_iter((0..30).map(|number| format!("{number}.xml")));

@@ -1,5 +1,5 @@
 //! Transactions during faults: processes are killed, paused or lose power, and networks are slow, lossy or cut in one
-//! direction. Clients may only see what is possible, and all copies have to be equal in the end.
+//! direction. Clients may only see what is possible, and all replicas have to be equal in the end.
 //!
 //! Lasts 15 seconds, and seven minutes in a long run; `PHOENIXMLDB_DRILL_SECONDS` sets another time.
 //! Needs network namespaces, `nft`, TUN and loop devices, `mkfs.ext4` and `perl`.
@@ -178,7 +178,7 @@ async fn transactions_keep_their_isolation_under_faults() {
     assert!(report["committed"].as_u64().unwrap() > 0 && report["audits"].as_u64().unwrap() > 0, "{report}");
     assert!(report["calls"].as_u64().unwrap() > 0, "{report}");
     hosts.recovered().await;
-    hosts.until_copies_are_equal().await;
+    hosts.until_replicas_are_equal().await;
     within(size.locks_gone_within, "every node says that no document is locked", || async {
         let (code, listed, error) = hosts.run(1, "phoenixmldb-cluster txn list --json");
         assert_eq!(code, 0, "{error}");

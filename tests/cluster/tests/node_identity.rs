@@ -60,7 +60,7 @@ async fn a_copied_data_folder_is_refused_before_it_votes() {
         assert!(Command::new("cp").arg("-a").args([data(from), data(to)]).status().unwrap().success());
     };
 
-    // The copy starts while the original runs.
+    // The replica starts while the original runs.
     copy(3, 4);
     hosts.start(3, &line(3));
     // The last heartbeat of the killed process can still make the cluster look healthy.
@@ -75,7 +75,7 @@ async fn a_copied_data_folder_is_refused_before_it_votes() {
     assert!(log(&hosts, 3).contains("another process at 10.0.0.4:5433 has the identity of node3"));
     hosts.recovered().await;
 
-    // The copy starts together with the whole cluster, before there is a leader. The later of the two is refused.
+    // The replica starts together with the whole cluster, before there is a leader. The later of the two is refused.
     (1..=4).for_each(|host| hosts.kill(host));
     copy(3, 4);
     let before = logs(3);

@@ -5,7 +5,7 @@ use phoenixmldb_client::admin_v1::{GetTopologyRequest, Topology, WatchTopologyRe
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
 use phoenixmldb_cluster_tests::{
-    SMALL_CLUSTER, cli, client_without_retries, formed, http, ok, refused, turn, until, until_copies_are_equal,
+    SMALL_CLUSTER, cli, client_without_retries, formed, http, ok, refused, turn, until, until_replicas_are_equal,
 };
 use phoenixmldb_local::LocalCluster;
 use phoenixmldb_types::Timestamp;
@@ -64,7 +64,7 @@ async fn a_restored_node_gets_only_the_changes_from_its_peers() {
     let from_backup = report["bytesFromBackup"].as_u64().unwrap();
     assert!(from_backup > 1_000_000, "{said} {}", String::from_utf8_lossy(&restored.stderr));
     assert!(report["bytesFromNodes"].as_u64().unwrap() < from_backup / 10, "{said}");
-    until_copies_are_equal(&at).await;
+    until_replicas_are_equal(&at).await;
     // The leaders still have their whole logs, and must not have sent them after all.
     let page = http::get(&at[2], "/metrics").await.body;
     let logged = page.lines().find(|line| line.starts_with("phoenixmldb_raft_log_bytes_total")).unwrap();
@@ -81,7 +81,7 @@ async fn a_restored_node_gets_only_the_changes_from_its_peers() {
     let said = ok(&cli(&at, &[&again[..], &["--yes"]].concat()));
     let report: serde_json::Value = serde_json::from_str(&said).unwrap();
     assert!(report["bytesFromBackup"].as_u64().unwrap() > 1_000_000, "{said}");
-    until_copies_are_equal(&at).await;
+    until_replicas_are_equal(&at).await;
     check_documents(&client, 3).await;
 }
 
@@ -98,7 +98,7 @@ async fn what_is_left_of_a_lost_majority_goes_into_a_new_cluster() {
     let survivor = old.nodes[1].client.clone();
     let mut asked = ClusterServiceClient::connect(format!("http://{survivor}")).await.unwrap();
     let known = asked.get_topology(GetTopologyRequest {}).await.unwrap().into_inner().topology.unwrap();
-    // The copies on the survivor resolve a timestamp a moment later than those that lead.
+    // The replicas on the survivor resolve a timestamp a moment later than those that lead.
     let at = [survivor.clone()];
     let written_ms = client.get_cluster().await.unwrap().taken_ms;
     let only_survivor = client_without_retries(at.to_vec());

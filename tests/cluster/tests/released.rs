@@ -13,7 +13,7 @@
 use crate::shared::{Servers, step, texts};
 use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_client::{Client, ClientError};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, ok, turn, until, until_copies_are_equal};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, ok, turn, until, until_replicas_are_equal};
 use phoenixmldb_local::LocalCluster;
 use phoenixmldb_types::Code;
 use phoenixmldb_types::generation::{BASELINE_GENERATION, GENERATION};
@@ -101,7 +101,7 @@ impl Release {
         })
         .await;
         client.put_document("orders", "o0001.xml", "<order><total>1</total></order>").await.unwrap();
-        until_copies_are_equal(&at).await;
+        until_replicas_are_equal(&at).await;
     }
 
     /// Restores the backups of the release into a new node, and compares the documents.

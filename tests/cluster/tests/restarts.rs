@@ -5,7 +5,7 @@
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_cluster_tests::{
-    PATIENT_TIMEOUTS, drill_size, formed, healthy, http, is_long_run, turn, until_copies_are_equal,
+    PATIENT_TIMEOUTS, drill_size, formed, healthy, http, is_long_run, turn, until_replicas_are_equal,
 };
 use phoenixmldb_local::LocalCluster;
 
@@ -100,7 +100,7 @@ async fn nodes_restart_after_any_number_of_kills_and_stops() {
         healthy(&client).await;
     }
     check(&client, written).await;
-    until_copies_are_equal(&cluster.endpoints()).await;
+    until_replicas_are_equal(&cluster.endpoints()).await;
     println!(
         "{} kills, {} stops of all nodes, {written} writes, 0 lost, {} s",
         drill.kills * cluster.nodes.len(),

@@ -3,7 +3,9 @@
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::load::PacedLoad;
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{SMALL_CLUSTER, cli, formed, healthy, ok, stored, turn, until, until_copies_are_equal};
+use phoenixmldb_cluster_tests::{
+    SMALL_CLUSTER, cli, formed, healthy, ok, stored, turn, until, until_replicas_are_equal,
+};
 use phoenixmldb_local::LocalCluster;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -46,7 +48,7 @@ async fn flipped_bits_that_nobody_reads_are_repaired_and_no_call_fails() {
     for number in 0..DOCUMENTS {
         client.put_document("cold", &format!("{number}.xml"), document(number)).await.unwrap();
     }
-    until_copies_are_equal(&at).await;
+    until_replicas_are_equal(&at).await;
     // A node writes its table files when it stops.
     cluster.nodes[2].stop().unwrap();
     cluster.nodes[2].start().unwrap();
@@ -74,7 +76,7 @@ async fn flipped_bits_that_nobody_reads_are_repaired_and_no_call_fails() {
     for (node, repairs) in at.iter().zip([0, 0, 1]) {
         assert_eq!(scrape(node, "/metrics").await.sum("phoenixmldb_scrub_repairs_total") as u64, repairs, "{node}");
     }
-    until_copies_are_equal(&at).await;
+    until_replicas_are_equal(&at).await;
     // Table files are sorted by shard, so the two nodes have their damage in different shards.
     for (index, percent) in [(0, 10), (1, 75)] {
         cluster.nodes[index].stop().unwrap();
@@ -89,7 +91,7 @@ async fn flipped_bits_that_nobody_reads_are_repaired_and_no_call_fails() {
         })
         .await;
     }
-    until_copies_are_equal(&at).await;
+    until_replicas_are_equal(&at).await;
     // Without node1, every quorum includes the rebuilt replicas.
     cluster.nodes[0].kill().unwrap();
     for number in 0..DOCUMENTS {

@@ -1,8 +1,8 @@
-//! Changes which nodes hold the copies of shards and of the clock group, during faults: copies are added, removed and
+//! Changes which nodes hold the replicas of shards and of the oracle, during faults: replicas are added, removed and
 //! moved.
 //!
 //! ```text
-//!  map with the new copy ─► node opens it ─► learner ─► joint consensus ─► map without the old copy ─► node deletes it
+//!  map with the new replica ─► node opens it ─► learner ─► joint consensus ─► map without the old replica ─► node deletes it
 //! ```
 //!
 //! This is for runs without a control plane. It changes groups faster, and in more ways, than the control leader would.
@@ -31,7 +31,7 @@ const IMPATIENT_MS: u64 = 60;
 /// Time between two attempts at a step, in milliseconds.
 const POLL_MS: u64 = 100;
 
-/// Most copies of a group.
+/// Most replicas of a group.
 const COPIES_MAX: usize = 5;
 
 pub(crate) struct Members {
@@ -62,7 +62,8 @@ impl Members {
     }
 
     async fn change(&self, dice: &mut Dice, group: GroupId) {
-        let held: Vec<u64> = self.world.map().shards.copies(group).iter().map(|replica| replica.raft_id.0).collect();
+        let held: Vec<u64> =
+            self.world.map().shards.replicas_of(group).iter().map(|replica| replica.raft_id.0).collect();
         let free: Vec<u64> = self.world.nodes.iter().map(|node| node.id).filter(|id| !held.contains(id)).collect();
         if free.is_empty() && held.len() == 1 {
             return;
@@ -88,13 +89,13 @@ impl Members {
             voters.iter().chain(&going).map(|id| self.world.nodes[*id as usize - 1].replica()).collect()
         };
         if coming.is_some() {
-            self.world.move_copies(group, replicas(going), &mut delay);
+            self.world.move_replicas(group, replicas(going), &mut delay);
         }
         while !self.propose_voters(group, &voters).await {
             sleep(Duration::from_millis(POLL_MS)).await;
         }
         if going.is_some() {
-            self.world.move_copies(group, replicas(None), &mut delay);
+            self.world.move_replicas(group, replicas(None), &mut delay);
         }
     }
 
@@ -107,7 +108,7 @@ impl Members {
             let known = self.world.nodes[*id as usize - 1].map.borrow().clone();
             known.is_some_and(|map| map.shards.epoch >= placed)
         };
-        // The control leader also waits until the nodes of new copies know the map, which their heartbeats tell.
+        // The control leader also waits until the nodes of new replicas know the map, which their heartbeats tell.
         if !voters.iter().all(|id| knows(id) || self.world.has_vote(group, *id) == Some(true)) {
             return false;
         }
@@ -126,7 +127,7 @@ pub(crate) async fn check_voters(world: &World, limit: Duration) -> Result<(), S
     let deadline = Instant::now() + limit;
     let map = world.map();
     for (group, replicas) in map.shards.groups() {
-        let wanted: BTreeSet<u64> = replicas.iter().map(|copy| copy.raft_id.0).collect();
+        let wanted: BTreeSet<u64> = replicas.iter().map(|replica| replica.raft_id.0).collect();
         loop {
             let status = world.leader_of(group).map(|leader| leader.status()).unwrap_or_default();
             if !status.joint && status.voters.keys().eq(&wanted) {

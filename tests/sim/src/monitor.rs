@@ -5,13 +5,13 @@
 //! | leaders, leases, logs, commits | 10 ms | [`leader`](crate::invariants::leader), [`lease`], [`log`](crate::invariants::log) |
 //! | maps and epochs, votes, broken disks | 100 ms | [`epochs`](crate::invariants::epochs), [`voters`], [`votes`], and that a process ends after a failed write |
 //! | parents and children of splits | 10 ms, contents 1 s | [`splits`](crate::invariants::splits) |
-//! | contents of copies | 1 s | [`copies`](crate::invariants::copies), [`postings`] |
+//! | contents of copies | 1 s | [`replicas`](crate::invariants::replicas), [`postings`] |
 
 use crate::invariants::Broken;
-use crate::invariants::copies::Copies;
 use crate::invariants::epochs::Epochs;
 use crate::invariants::leader::Leaders;
 use crate::invariants::log::{Logs, Written};
+use crate::invariants::replicas::Copies;
 use crate::invariants::splits::Splits;
 use crate::invariants::{lease, postings, voters, votes};
 use crate::world::CONTROLLERS;
@@ -83,7 +83,7 @@ impl Monitor {
             }
         }
         if round.is_multiple_of(100) {
-            self.check_copies(world).map_err(|how| ("copies", how))?;
+            self.check_replicas(world).map_err(|how| ("copies", how))?;
             check_postings(world).map_err(|how| ("postings", how))?;
         }
         Ok(())
@@ -145,7 +145,7 @@ impl Monitor {
         Ok(())
     }
 
-    fn check_copies(&mut self, world: &World) -> Result<(), String> {
+    fn check_replicas(&mut self, world: &World) -> Result<(), String> {
         for (at, node) in world.nodes.iter().enumerate() {
             let Some(running) = world.running(at) else { continue };
             for shard in running.replicas.hosted() {
@@ -196,7 +196,7 @@ pub(crate) fn check_lease(world: &World, leader: u64, group: &RaftGroup) -> Resu
     lease::check(leader, &voter_sets(group), is_bound)
 }
 
-/// Checks postings and columns. Looks at the leaders only: the other copies have the same.
+/// Checks postings and columns. Looks at the leaders only: the other replicas have the same.
 pub fn check_postings(world: &World) -> Result<(), String> {
     let map = world.map();
     for shard in map.shards.shards.iter().map(|shard| shard.id) {

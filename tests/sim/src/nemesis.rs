@@ -43,7 +43,7 @@ pub async fn disturb(world: &Arc<World>, history: &History, interventions: u64) 
     let mut dice = Dice::new(world.seed() ^ 0xfa_17);
     // Half of the histories have a bad network from the start, because single lost answers find bugs that cuts do not.
     let mut faults = 0;
-    let mut copies = BTreeMap::new();
+    let mut replicas = BTreeMap::new();
     if dice.chance(500) {
         change_weather(world, history, &mut dice);
         faults += 1;
@@ -61,7 +61,7 @@ pub async fn disturb(world: &Arc<World>, history: &History, interventions: u64) 
         }
         tokio::time::sleep(Duration::from_millis(dice.between(50, 1_500))).await;
         let at = world.any_place(&mut dice);
-        faults += u64::from(intervene(world, history, &mut dice, &mut copies, at).await);
+        faults += u64::from(intervene(world, history, &mut dice, &mut replicas, at).await);
     }
     stalling.abort();
     end_stalls(world);
@@ -185,7 +185,7 @@ async fn intervene(
             }
         }
         15 | 16 => match copies.remove(&at) {
-            Some(copy) => return world.restore_older_disks(at, &copy).await,
+            Some(replica) => return world.restore_older_disks(at, &replica).await,
             None => {
                 history.note(&format!("a copy of the disks of {} is made", node.name));
                 copies.insert(at, node.copy_disks());

@@ -8,7 +8,7 @@ use crate::history::History;
 use crate::invariants::Broken;
 use crate::invariants::counter::Counters;
 use crate::invariants::register::Registers;
-use crate::invariants::{collected, copies};
+use crate::invariants::{collected, replicas};
 use crate::lockstep::Lockstep;
 use crate::members::{self, Members};
 use crate::monitor::monitor;
@@ -62,7 +62,7 @@ pub struct Report {
     pub changes: u64,
     /// Snapshots that replicas have installed.
     pub snapshots: u64,
-    /// Disks that were lost for good. Their copies were made again from the others.
+    /// Disks that were lost for good. Their replicas were made again from the others.
     pub lost_disks: u64,
     /// Votes of the control group that have moved to another node.
     pub moved_votes: u64,
@@ -264,7 +264,7 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
     let faults = nemesis::disturb(&clients.world, &clients.history, faults).await;
     let calm = tokio::spawn(clients.clone().record_calm());
     stop_changing.store(true, Ordering::Relaxed);
-    // Clients go on for a while in the repaired cluster, and the current move of a copy ends.
+    // Clients go on for a while in the repaired cluster, and the current move of a replica ends.
     tokio::time::sleep(Duration::from_secs(3)).await;
     match tokio::time::timeout(Duration::from_millis(SETTLING_MS_MAX), changing).await {
         Ok(Ok(())) => {}
@@ -292,7 +292,7 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
     faults
 }
 
-/// Checks the final state, when no faults are left: every acknowledged write is there, on all copies.
+/// Checks the final state, when no faults are left: every acknowledged write is there, on all replicas.
 async fn check_final_state(clients: &Clients) -> Result<(), Broken> {
     let limit = Duration::from_millis(RECOVERY_MS_MAX);
     clients.world.late_requests_arrived().await;
@@ -329,6 +329,6 @@ async fn check_final_state(clients: &Clients) -> Result<(), Broken> {
     clients.check_transactions(limit).await?;
     members::check_voters(&clients.world, limit).await.map_err(|how| ("members", how))?;
     collected::check(&clients.world).await.map_err(|how| ("collected", how))?;
-    copies::check(&clients.world).await.map_err(|how| ("copies", how))?;
+    replicas::check(&clients.world).await.map_err(|how| ("copies", how))?;
     clients.check_keyed().await.map_err(|how| ("keyed", how))
 }

@@ -136,9 +136,9 @@ fn one_line(model: &Model, cluster: &ClusterSnapshot, items: &[Item], area: Rect
             Line::styled(" No recent update; the data below is stale.", paint(model, Ink::Warn))
         }
         None => {
-            let copies = facts::copies_wanted(cluster);
+            let replicas = facts::replicas_wanted(cluster);
             let nodes = plural(cluster.nodes.len(), "node");
-            let text = format!(" All good. {} x{copies}, {nodes}.", plural(cluster.shards.len(), "shard"));
+            let text = format!(" All good. {} x{replicas}, {nodes}.", plural(cluster.shards.len(), "shard"));
             Line::styled(text, paint(model, Ink::Good))
         }
     };
@@ -218,7 +218,7 @@ fn work(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Buffe
         }
         Line::from(spans)
     };
-    // Counts each document once, and not once for each copy.
+    // Counts each document once, and not once for each replica.
     let held = |heat: facts::Heat, print: fn(u64) -> String| {
         let figures: Vec<f64> = cluster.shards.iter().filter_map(|shard| heat.of(shard, cluster)).collect();
         if figures.is_empty() { UNKNOWN.to_owned() } else { print(figures.iter().sum::<f64>() as u64) }
@@ -263,12 +263,12 @@ fn control(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Bu
         count => format!(", {count} moves"),
     };
     let clock = if cluster.clock_nodes.is_empty() { UNKNOWN.to_owned() } else { cluster.clock_nodes.join(" ") };
-    let copies = facts::copies_wanted(cluster);
+    let replicas = facts::replicas_wanted(cluster);
     let shards = plural(cluster.shards.len(), "shard");
     let from = if cluster.view_from.is_empty() { UNKNOWN } else { &cluster.view_from };
     let lines = vec![
         row("leader", vec![leader, Span::raw(format!(" (term {}, {up}/{all} voters)", cluster.control_term))]),
-        row("map", vec![Span::raw(format!("{shards} x{copies}{moves}, epoch {}", cluster.epoch))]),
+        row("map", vec![Span::raw(format!("{shards} x{replicas}{moves}, epoch {}", cluster.epoch))]),
         row("oracle", vec![Span::raw(clock)]),
         row("seen", vec![Span::raw(format!("{} UTC by {from}", time(cluster.taken_ms)))]),
     ];

@@ -1,4 +1,4 @@
-//! The second screen: a map of nodes and shards, with the load of each shard, and whether leaders, copies and bytes are
+//! The second screen: a map of nodes and shards, with the load of each shard, and whether leaders, replicas and bytes are
 //! spread evenly.
 
 use super::layout::{Class, put};
@@ -157,7 +157,7 @@ fn map(model: &Model, cluster: &ClusterSnapshot, layout: &Layout, area: Rect, bu
     }
     if figure_lines > 0 && lines.len() + figure_lines <= inner_lines {
         lines.push(Line::raw(""));
-        lines.push(copies_line(model, cluster, layout, page));
+        lines.push(replicas_line(model, cluster, layout, page));
         lines.push(documents_line(cluster, layout, page));
     }
     let shown = part(first, page.len(), shards.len());
@@ -217,9 +217,9 @@ fn hottest(heat: Heat, cluster: &ClusterSnapshot) -> f64 {
 }
 
 /// The shade of a cell, from 0 (none, or not known) to 4.
-fn shade(heat: Heat, cluster: &ClusterSnapshot, shard: &ShardView, copy: &ReplicaView, hottest: f64) -> u8 {
+fn shade(heat: Heat, cluster: &ClusterSnapshot, shard: &ShardView, replica: &ReplicaView, hottest: f64) -> u8 {
     let value = match heat {
-        Heat::Lag => Some(copy.lag_entries as f64),
+        Heat::Lag => Some(replica.lag_entries as f64),
         Heat::Requests | Heat::Size | Heat::Documents => heat.of(shard, cluster),
     };
     match value {
@@ -228,7 +228,7 @@ fn shade(heat: Heat, cluster: &ClusterSnapshot, shard: &ShardView, copy: &Replic
     }
 }
 
-/// A cell: its shade, the role of the copy, and a mark for its state. A dense cell has only the mark, or the role if
+/// A cell: its shade, the role of the replica, and a mark for its state. A dense cell has only the mark, or the role if
 /// there is no mark.
 fn grid_cell(
     model: &Model,
@@ -240,29 +240,29 @@ fn grid_cell(
     marked: bool,
 ) -> Vec<Span<'static>> {
     let moving = cluster.moves.iter().any(|m| m.shard == shard.id && (m.from == node.name || m.to == node.name));
-    let copy = shard.replicas.iter().find(|copy| copy.node == node.name);
-    let (role, mark, heat) = match copy {
+    let replica = shard.replicas.iter().find(|replica| replica.node == node.name);
+    let (role, mark, heat) = match replica {
         None => ("·", if moving { ">" } else { " " }, 0),
-        Some(copy) => {
-            let role = match copy.role() {
+        Some(replica) => {
+            let role = match replica.role() {
                 ReplicaRole::Leader => "L",
                 ReplicaRole::Learner => "l",
                 _ => "f",
             };
-            let mark = match copy.state() {
+            let mark = match replica.state() {
                 ReplicaStatus::Down => "x",
                 ReplicaStatus::Unknown => "?",
                 _ if moving => ">",
                 ReplicaStatus::Lagging => "~",
                 _ => " ",
             };
-            (role, mark, shade(model.heat, cluster, shard, copy, hottest))
+            (role, mark, shade(model.heat, cluster, shard, replica, hottest))
         }
     };
     let ink = match mark {
         "x" => Ink::Bad,
         "~" | "?" | ">" => Ink::Warn,
-        _ if copy.is_none() => Ink::Dim,
+        _ if replica.is_none() => Ink::Dim,
         _ => Ink::Heat(heat),
     };
     let role_style = match role {
@@ -287,8 +287,8 @@ fn figures(cluster: &ClusterSnapshot, node: &NodeView) -> Vec<Span<'static>> {
     vec![Span::raw(format!("{:>6}  {:>4}  {size:>5}", node.shard_copies, node.shard_leaders))]
 }
 
-fn copies_line(model: &Model, cluster: &ClusterSnapshot, layout: &Layout, page: &[&ShardView]) -> Line<'static> {
-    let wanted = facts::copies_wanted(cluster);
+fn replicas_line(model: &Model, cluster: &ClusterSnapshot, layout: &Layout, page: &[&ShardView]) -> Line<'static> {
+    let wanted = facts::replicas_wanted(cluster);
     let mut spans = vec![Span::raw(cell("live", layout.names, false))];
     for shard in page {
         let alive = facts::alive(shard);
@@ -327,7 +327,7 @@ fn balance(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Bu
         }
         let skew = facts::skew(&known);
         let spread = known.iter().copied().fold(0.0, f64::max) - known.iter().copied().fold(f64::MAX, f64::min);
-        // Leaders and copies are whole numbers: a difference of one cannot be avoided.
+        // Leaders and replicas are whole numbers: a difference of one cannot be avoided.
         let uneven = if whole { spread > 1.0 } else { skew > threshold && threshold > 0.0 };
         let (mark, ink) = if uneven && facts::can_rebalance(cluster) { (" !", Ink::Warn) } else { ("", Ink::Plain) };
         let end = format!("  skew {}{mark}", percent(skew * 100.0));
@@ -376,26 +376,26 @@ fn moving(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Buf
     Panel::new(&format!("Moving ({})", cluster.moves.len())).lines(lines).draw(model, area, buffer);
 }
 
-/// The copies of the shard under the cursor.
+/// The replicas of the shard under the cursor.
 fn shard(model: &Model, area: Rect, buffer: &mut Buffer) {
     let Some(shard) = model.shard() else { return };
     let leader = if shard.leader.is_empty() { "none" } else { &shard.leader };
-    let names = shard.replicas.iter().map(|copy| width(&copy.node)).max().unwrap_or(4).clamp(4, 14);
+    let names = shard.replicas.iter().map(|replica| width(&replica.node)).max().unwrap_or(4).clamp(4, 14);
     let mut lines = vec![Line::styled(
         format!("{}  {:<8}  {:>9}  {:>5}", cell("NODE", names, false), "ROLE", "APPLIED", "LAG"),
         paint(model, Ink::Dim),
     )];
-    for copy in &shard.replicas {
-        let (word, ink) = match copy.state() {
-            ReplicaStatus::Healthy => (copy.role.as_str(), Ink::Plain),
+    for replica in &shard.replicas {
+        let (word, ink) = match replica.state() {
+            ReplicaStatus::Healthy => (replica.role.as_str(), Ink::Plain),
             ReplicaStatus::Down => ("DOWN", Ink::Bad),
-            _ => (copy.state.as_str(), Ink::Warn),
+            _ => (replica.state.as_str(), Ink::Warn),
         };
-        let known = copy.state() != ReplicaStatus::Unknown && copy.state() != ReplicaStatus::Down;
-        let applied = if known { count(copy.applied_index) } else { UNKNOWN.to_owned() };
-        let lag = if known && !copy.lag_unknown { short(copy.lag_entries) } else { UNKNOWN.to_owned() };
+        let known = replica.state() != ReplicaStatus::Unknown && replica.state() != ReplicaStatus::Down;
+        let applied = if known { count(replica.applied_index) } else { UNKNOWN.to_owned() };
+        let lag = if known && !replica.lag_unknown { short(replica.lag_entries) } else { UNKNOWN.to_owned() };
         lines.push(Line::from(vec![
-            Span::raw(format!("{}  ", cell(&copy.node, names, false))),
+            Span::raw(format!("{}  ", cell(&replica.node, names, false))),
             Span::styled(format!("{word:<8}"), paint(model, ink)),
             Span::raw(format!("  {applied:>9}  {lag:>5}")),
         ]));

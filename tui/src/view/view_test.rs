@@ -247,7 +247,7 @@ fn no_screen_warns_of_skew_while_a_node_is_missing() {
 fn a_database_on_one_machine_is_well() {
     let text = plain::text(&drawn(&model(Screen::Overview, &fixture::alone()), 100, 24));
     assert!(text.contains("All good. 16 shards x1, 1 node.") && !text.contains("more data node"), "{text}");
-    // Nor does the map mark shards that lack copies.
+    // Nor does the map mark shards that lack replicas.
     let text = plain::text(&drawn(&model(Screen::Shards, &fixture::alone()), 100, 24));
     assert!(!text.contains("1!"), "{text}");
 }

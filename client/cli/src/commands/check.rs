@@ -1,4 +1,4 @@
-//! `check`: whether all copies of each shard hold the same, and name directories agree with their documents.
+//! `check`: whether all replicas of each shard hold the same, and name directories agree with their documents.
 
 use crate::cluster::snapshot;
 use crate::command::Command;
@@ -64,7 +64,7 @@ impl Command for Check {
         Ok(match checked.iter().all(|shard| shard.equal) {
             true => directories,
             false if differ || directories == Exit::Failed => Exit::Failed,
-            // Some copies did not answer, and those that did are equal.
+            // Some replicas did not answer, and those that did are equal.
             false => Exit::Unhealthy,
         })
     }
@@ -140,9 +140,9 @@ async fn check_directory(
 
 fn row(shard: &ShardCheck) -> Vec<String> {
     let first = shard.replicas.first();
-    let copies = shard.replicas.iter().map(|copy| match copy.problem.as_str() {
-        "" => format!("{}: {} at {}", copy.node, copy.hash, copy.applied_index),
-        problem => format!("{}: {problem}", copy.node),
+    let replicas = shard.replicas.iter().map(|replica| match replica.problem.as_str() {
+        "" => format!("{}: {} at {}", replica.node, replica.hash, replica.applied_index),
+        problem => format!("{}: {problem}", replica.node),
     });
     vec![
         shard.shard.to_string(),
@@ -152,11 +152,11 @@ fn row(shard: &ShardCheck) -> Vec<String> {
             (false, true) => "not compared".to_owned(),
         },
         shard.applied_index.to_string(),
-        first.map_or(0, |copy| copy.keys).to_string(),
+        first.map_or(0, |replica| replica.keys).to_string(),
         if shard.equal {
-            first.map(|copy| copy.hash.clone()).unwrap_or_default()
+            first.map(|replica| replica.hash.clone()).unwrap_or_default()
         } else {
-            copies.collect::<Vec<_>>().join("; ")
+            replicas.collect::<Vec<_>>().join("; ")
         },
     ]
 }

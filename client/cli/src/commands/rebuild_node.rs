@@ -1,4 +1,4 @@
-//! `rebuild-node`: gives up the lost disk of a node, and waits until its copies are made again.
+//! `rebuild-node`: gives up the lost disk of a node, and waits until its replicas are made again.
 
 use super::data_loss::{LostGroup, accept, request, wait_for_repair};
 use super::remove_node::follow;
@@ -71,7 +71,7 @@ impl Command for RebuildNode {
 /// What has come of a node whose disk was given up.
 pub(super) struct Rebuilt {
     pub(super) copies: u32,
-    /// The name that stands for the lost disk until its copies are made again.
+    /// The name that stands for the lost disk until its replicas are made again.
     pub(super) former: String,
     /// Whether a process with another disk has its name.
     pub(super) is_back: bool,
@@ -79,7 +79,7 @@ pub(super) struct Rebuilt {
     pub(super) operator_step: Option<String>,
 }
 
-/// Gives up the disk of a node. With a limit, waits until its copies are made again.
+/// Gives up the disk of a node. With a limit, waits until its replicas are made again.
 pub(super) async fn rebuild(
     out: &Out,
     client: &Client,

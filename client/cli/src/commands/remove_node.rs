@@ -1,4 +1,4 @@
-//! `remove-node`: takes nodes out of the cluster, and waits while their copies move to others.
+//! `remove-node`: takes nodes out of the cluster, and waits while their replicas move to others.
 
 use super::data_loss::{LostGroup, accept, request, wait_for_repair};
 use crate::cluster::snapshot;
@@ -15,7 +15,7 @@ use phoenixmldb_types::NodeName;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Time between two looks at the copies that move.
+/// Time between two looks at the replicas that move.
 const POLL: Duration = Duration::from_millis(200);
 
 /// Decommission nodes after moving their replicas
@@ -82,14 +82,14 @@ impl Command for RemoveNode {
 /// How the removal of a node has begun.
 struct Removal {
     was_there: bool,
-    /// Copies that have to move to other nodes first.
+    /// Replicas that have to move to other nodes first.
     copies_left: u32,
 }
 
-/// Begins to remove all these nodes, before any of them is waited for: copies move to nodes that stay. A copy that begins to
+/// Begins to remove all these nodes, before any of them is waited for: replicas move to nodes that stay. A replica that begins to
 /// move between two of the calls may go to the next node first, and then moves on.
 ///
-/// If one node is refused, those before it stay, except for nodes without copies, which are out at once.
+/// If one node is refused, those before it stay, except for nodes without replicas, which are out at once.
 async fn begin<'a>(client: &Client, nodes: &[&'a str]) -> Result<Vec<(&'a str, Removal)>, CliError> {
     let mut begun: Vec<(&str, Removal)> = Vec::new();
     for &node in nodes {
@@ -120,13 +120,13 @@ async fn keep(out: &Out, client: &Client, nodes: &[&str]) -> Result<Exit, CliErr
     for node in nodes {
         client.keep_node(node).await?;
         let cluster = snapshot(client).await?;
-        let copies = cluster.nodes.iter().find(|known| known.name == *node).map_or(0, |known| known.shard_copies);
+        let replicas = cluster.nodes.iter().find(|known| known.name == *node).map_or(0, |known| known.shard_copies);
         tell(
             out,
             node,
-            &format!("{node} remains a member, with {}", plural(copies as usize, "replica")),
+            &format!("{node} remains a member, with {}", plural(replicas as usize, "replica")),
             false,
-            copies,
+            replicas,
         )?;
     }
     Ok(Exit::Ok)
@@ -135,8 +135,8 @@ async fn keep(out: &Out, client: &Client, nodes: &[&str]) -> Result<Exit, CliErr
 /// How many replicas a node still has: `node4: 4 replicas left, 2 moving`. With `each_move`, the moves are listed:
 /// `; shard 7 -> node2 41%`. `None`: the node is out of the cluster.
 fn progress(cluster: &ClusterSnapshot, node: &str, each_move: bool) -> Option<String> {
-    let copies = cluster.nodes.iter().find(|known| known.name == node)?.shard_copies;
-    let mut text = format!("{node}: {} left", plural(copies as usize, "replica"));
+    let replicas = cluster.nodes.iter().find(|known| known.name == node)?.shard_copies;
+    let mut text = format!("{node}: {} left", plural(replicas as usize, "replica"));
     let moves = cluster.moves.iter().filter(|one| one.from == node);
     let moves: Vec<String> =
         moves.map(|one| format!("shard {} -> {} {:.0}%", one.shard, one.to, one.percent)).collect();
@@ -149,7 +149,7 @@ fn progress(cluster: &ClusterSnapshot, node: &str, each_move: bool) -> Option<St
     Some(if why.is_empty() { text } else { format!("{text}; {why}") })
 }
 
-/// Why the copies of a node stay where they are; empty if they move.
+/// Why the replicas of a node stay where they are; empty if they move.
 fn stall<'a>(cluster: &'a ClusterSnapshot, node: &str) -> &'a str {
     let is_about = |one: &&OperationView| one.node == node || one.steps.iter().any(|step| step.from == node);
     cluster.operations.iter().find(is_about).map_or("", |one| &one.waits_for)

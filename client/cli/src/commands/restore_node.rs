@@ -252,5 +252,5 @@ impl RestoreNode {
 /// The size of all documents in the shards of which the node has a replica, apart from those in `except`.
 fn bytes_on(cluster: &ClusterSnapshot, node: &str, except: &[u32]) -> u64 {
     let shards = cluster.shards.iter().filter(|shard| !except.contains(&shard.id));
-    shards.filter(|shard| shard.replicas.iter().any(|copy| copy.node == node)).map(|shard| shard.bytes).sum()
+    shards.filter(|shard| shard.replicas.iter().any(|replica| replica.node == node)).map(|shard| shard.bytes).sum()
 }

@@ -2,7 +2,7 @@
 //! that are, in its answers to heartbeats.
 //!
 //! ```text
-//!  maintenance begins ─► the map prefers other leaders ─► each group led here: the preferred copy takes over, or any other
+//!  maintenance begins ─► the map prefers other leaders ─► each group led here: the preferred replica takes over, or any other
 //!                                                                     └─► nobody can: the group keeps its leader for now
 //! ```
 
@@ -17,7 +17,7 @@ use tokio::sync::watch;
 /// Disks of nodes in maintenance.
 pub(crate) type Maintained = Arc<BTreeSet<u64>>;
 
-/// Who could lead a group instead of the node `own`: first the copy that should lead it, then those with most of the log.
+/// Who could lead a group instead of the node `own`: first the replica that should lead it, then those with most of the log.
 fn successors(status: &GroupStatus, own: u64, preferred: Option<u64>, maintained: &BTreeSet<u64>) -> Vec<u64> {
     let others = status.voters.keys().copied().filter(|id| *id != own && !maintained.contains(id));
     let mut others: Vec<u64> = others.collect();
@@ -83,7 +83,7 @@ mod tests {
     use phoenixmldb_raft::Peer;
 
     #[test]
-    fn the_preferred_copy_is_asked_first_and_nodes_in_maintenance_never() {
+    fn the_preferred_replica_is_asked_first_and_nodes_in_maintenance_never() {
         let voters = (1..=5).map(|id| (id, Peer { raft_id: id, ..Peer::default() })).collect();
         let matched = [(1, 90), (2, 80), (3, 90), (4, 70), (5, 90)].into();
         let status = GroupStatus { voters, matched, ..GroupStatus::default() };

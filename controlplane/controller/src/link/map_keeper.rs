@@ -172,7 +172,7 @@ impl MapKeeper {
         if let Err(error) = stored
             && !planted::on(Bug::UseUnstoredMap)
         {
-            // Without it on the disk, this node would have an older map after a restart, and delete copies that it got
+            // Without it on the disk, this node would have an older map after a restart, and delete replicas that it got
             // since. The next heartbeat fetches the map again.
             tracing::warn!(%error, "cannot store the cluster map; continuing with the current map");
             return self.publish_access(&newest);

@@ -160,7 +160,7 @@ fn shards(snapshot: &ClusterSnapshot) -> Vec<Family> {
         family
     };
     let mut leader = Family::gauge("phoenixmldb_shard_leader", "1 for the node that leads the shard.");
-    let mut copies = Family::gauge("phoenixmldb_shard_copies", "Replicas of the shard, by state.");
+    let mut replicas = Family::gauge("phoenixmldb_shard_copies", "Replicas of the shard, by state.");
     let mut by_state: BTreeMap<&str, u32> =
         ["ok", "under-replicated", "inconsistent", "unavailable"].into_iter().map(|state| (state, 0)).collect();
     for shard in &snapshot.shards {
@@ -170,7 +170,7 @@ fn shards(snapshot: &ClusterSnapshot) -> Vec<Family> {
         }
         for state in ["healthy", "lagging", "down", "unknown"] {
             let count = shard.replicas.iter().filter(|replica| replica.state == state).count();
-            copies.add(&[("shard", &id), ("state", state)], count);
+            replicas.add(&[("shard", &id), ("state", state)], count);
         }
         *by_state.entry(&shard.state).or_default() += 1;
     }
@@ -179,7 +179,7 @@ fn shards(snapshot: &ClusterSnapshot) -> Vec<Family> {
     vec![
         states,
         leader,
-        copies,
+        replicas,
         Family::gauge("phoenixmldb_shard_splits_pending", "Shards that running and requested splits will still add.")
             .with(
                 &[],

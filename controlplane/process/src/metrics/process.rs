@@ -246,7 +246,7 @@ mod tests {
             descriptors_max: 1_024,
             rejected_total: 2,
             stalled_total: 0,
-            groups: vec![group(GroupId::CONTROL), group(GroupId::CLOCK)],
+            groups: vec![group(GroupId::CONTROL), group(GroupId::ORACLE)],
             log: LogMetrics::default(),
             lateness: Latencies::default(),
             traffic: Vec::new(),

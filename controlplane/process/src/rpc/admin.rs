@@ -44,7 +44,7 @@ pub struct AdminRpc {
     view: View,
     cluster_watchers: Arc<Semaphore>,
     topology_watchers: Arc<Semaphore>,
-    /// Allows one comparison of copies at a time, because each of them reads all copies.
+    /// Allows one comparison of replicas at a time, because each of them reads all replicas.
     checks: Semaphore,
 }
 
@@ -191,7 +191,7 @@ impl ClusterService for AdminRpc {
         &self,
         request: Request<CheckShardsRequest>,
     ) -> Result<Response<CheckShardsResponse>, Status> {
-        // Shorter than the caller's own timeout, so that the answer can name a copy that hangs.
+        // Shorter than the caller's own timeout, so that the answer can name a replica that hangs.
         let limit = phoenixmldb_proto::deadline::limit(&request) * 9 / 10;
         let deadline = tokio::time::Instant::now() + limit;
         let wanted = request.into_inner().shards;

@@ -1,4 +1,4 @@
-//! Compares the copies of shards, for `check --shards`.
+//! Compares the replicas of shards, for `check --shards`.
 
 use crate::limits::CHECK_ATTEMPTS;
 use crate::view::View;
@@ -13,16 +13,17 @@ use std::time::Duration;
 use tonic::Response;
 
 impl View {
-    /// Compares all copies of a shard at one log position, within `limit`.
+    /// Compares all replicas of a shard at one log position, within `limit`.
     pub(super) async fn check(&self, map: &ClusterMap, shard: &Shard, limit: Duration) -> ShardCheck {
         let mut applied = 0;
         let mut checked = Vec::new();
         for _ in 0..CHECK_ATTEMPTS {
             let asked = shard.replicas.iter().map(|replica| self.hash(map, shard.id, &replica.node, applied, limit));
             checked = futures::future::join_all(asked).await;
-            // Under writes the copies answer for different positions. In the next round all wait for the highest one.
-            let newest = checked.iter().map(|copy| copy.applied_index).max().unwrap_or(0);
-            if checked.iter().any(|copy| !copy.problem.is_empty()) || checked.iter().all(|c| c.applied_index == newest)
+            // Under writes the replicas answer for different positions. In the next round all wait for the highest one.
+            let newest = checked.iter().map(|replica| replica.applied_index).max().unwrap_or(0);
+            if checked.iter().any(|replica| !replica.problem.is_empty())
+                || checked.iter().all(|c| c.applied_index == newest)
             {
                 applied = newest;
                 break;
@@ -32,7 +33,7 @@ impl View {
         compared(shard.id, applied, checked)
     }
 
-    /// Records the results, so that `status` shows them. A shard with copies that could not be compared keeps its
+    /// Records the results, so that `status` shows them. A shard with replicas that could not be compared keeps its
     /// earlier result. Without a control leader nothing is recorded, and only the caller sees the results.
     pub(super) async fn record_checks(&self, checked: &[ShardCheck]) {
         let decided = checked.iter().filter(|check| check.equal || !check.difference.is_empty());
@@ -77,13 +78,13 @@ impl View {
     }
 }
 
-/// Compares the answers of a shard's copies. Copies differ if two of them have different content at the same log
+/// Compares the answers of a shard's replicas. Replicas differ if two of them have different content at the same log
 /// position.
 fn compared(shard: ShardId, applied_index: u64, replicas: Vec<ReplicaCheck>) -> ShardCheck {
-    let answered = |copy: &&ReplicaCheck| copy.problem.is_empty() && copy.applied_index == applied_index;
+    let answered = |replica: &&ReplicaCheck| replica.problem.is_empty() && replica.applied_index == applied_index;
     let mut contents: BTreeMap<(&str, u64), BTreeSet<&str>> = BTreeMap::new();
-    for copy in replicas.iter().filter(answered) {
-        contents.entry((copy.hash.as_str(), copy.keys)).or_default().insert(copy.node.as_str());
+    for replica in replicas.iter().filter(answered) {
+        contents.entry((replica.hash.as_str(), replica.keys)).or_default().insert(replica.node.as_str());
     }
     let difference = if contents.len() > 1 {
         let groups = contents.iter().map(|((hash, keys), nodes)| {
@@ -95,7 +96,7 @@ fn compared(shard: ShardId, applied_index: u64, replicas: Vec<ReplicaCheck>) -> 
     } else {
         String::new()
     };
-    let equal = contents.len() == 1 && replicas.iter().all(|copy| answered(&copy));
+    let equal = contents.len() == 1 && replicas.iter().all(|replica| answered(&replica));
     ShardCheck { shard: shard.0, equal, applied_index, replicas, difference }
 }
 
@@ -103,24 +104,24 @@ fn compared(shard: ShardId, applied_index: u64, replicas: Vec<ReplicaCheck>) -> 
 mod tests {
     use super::*;
 
-    fn copy(n: u32, applied_index: u64, hash: &str) -> ReplicaCheck {
+    fn replica(n: u32, applied_index: u64, hash: &str) -> ReplicaCheck {
         ReplicaCheck { node: format!("node{n}"), applied_index, hash: hash.into(), keys: 7, problem: String::new() }
     }
 
     #[test]
-    fn copies_are_compared_at_the_same_log_position() {
-        let check = |copies: Vec<ReplicaCheck>| {
-            let check = compared(ShardId(1), 40, copies);
+    fn replicas_are_compared_at_the_same_log_position() {
+        let check = |replicas: Vec<ReplicaCheck>| {
+            let check = compared(ShardId(1), 40, replicas);
             (check.equal, check.difference)
         };
-        let down = ReplicaCheck { problem: "connection refused".into(), ..copy(3, 0, "") };
-        assert_eq!(check(vec![copy(1, 40, "a"), copy(2, 40, "a"), copy(3, 40, "a")]), (true, String::new()));
-        assert_eq!(check(vec![copy(1, 40, "a"), copy(2, 40, "a"), copy(3, 39, "b")]), (false, String::new()));
-        assert_eq!(check(vec![copy(1, 40, "a"), copy(2, 40, "a"), down.clone()]), (false, String::new()));
+        let down = ReplicaCheck { problem: "connection refused".into(), ..replica(3, 0, "") };
+        assert_eq!(check(vec![replica(1, 40, "a"), replica(2, 40, "a"), replica(3, 40, "a")]), (true, String::new()));
+        assert_eq!(check(vec![replica(1, 40, "a"), replica(2, 40, "a"), replica(3, 39, "b")]), (false, String::new()));
+        assert_eq!(check(vec![replica(1, 40, "a"), replica(2, 40, "a"), down.clone()]), (false, String::new()));
         assert_eq!(check(vec![down.clone()]), (false, String::new()));
         let found = "a (7 keys) on node1, node2; b (7 keys) on node3 at position 40".to_owned();
-        assert_eq!(check(vec![copy(1, 40, "a"), copy(2, 40, "a"), copy(3, 40, "b")]), (false, found));
+        assert_eq!(check(vec![replica(1, 40, "a"), replica(2, 40, "a"), replica(3, 40, "b")]), (false, found));
         let found = "a (7 keys) on node1; b (7 keys) on node2 at position 40".to_owned();
-        assert_eq!(check(vec![copy(1, 40, "a"), copy(2, 40, "b"), down]), (false, found));
+        assert_eq!(check(vec![replica(1, 40, "a"), replica(2, 40, "b"), down]), (false, found));
     }
 }

@@ -25,7 +25,7 @@ pub(crate) fn mark_silent_nodes(cluster: &mut ClusterSnapshot, own: &str, silent
             node.since_ms = if was_well { lost_ms } else { node.since_ms };
         }
     }
-    cluster.shards.iter_mut().for_each(|shard| remove_copies(shard, silent));
+    cluster.shards.iter_mut().for_each(|shard| remove_replicas(shard, silent));
     let gone: Vec<&str> =
         cluster.clock_nodes.iter().filter(|name| silent.contains(*name)).map(String::as_str).collect();
     if let Some(lost) = lost_oracle(cluster.clock_nodes.len(), &gone) {
@@ -34,23 +34,25 @@ pub(crate) fn mark_silent_nodes(cluster: &mut ClusterSnapshot, own: &str, silent
     }
 }
 
-/// Leaves these nodes out of a shard's copies. Its new leader, if they had the old one, is unknown.
-fn remove_copies(shard: &mut ShardView, silent: &BTreeSet<String>) {
+/// Leaves these nodes out of a shard's replicas. Its new leader, if they had the old one, is unknown.
+fn remove_replicas(shard: &mut ShardView, silent: &BTreeSet<String>) {
     if silent.contains(&shard.leader) {
         shard.leader.clear();
     }
     let (mut there, mut voting) = (0, 0);
-    for copy in &mut shard.replicas {
-        if silent.contains(&copy.node) {
-            copy.state = ReplicaStatus::Unknown.to_string();
-            if copy.role() == ReplicaRole::Leader {
-                copy.role = ReplicaRole::Follower.to_string();
+    for replica in &mut shard.replicas {
+        if silent.contains(&replica.node) {
+            replica.state = ReplicaStatus::Unknown.to_string();
+            if replica.role() == ReplicaRole::Leader {
+                replica.role = ReplicaRole::Follower.to_string();
             }
         }
-        let votes = copy.role() != ReplicaRole::Learner;
+        let votes = replica.role() != ReplicaRole::Learner;
         voting += usize::from(votes);
         there += usize::from(
-            votes && matches!(copy.state(), ReplicaStatus::Healthy | ReplicaStatus::Lagging) && copy.behind_ms == 0,
+            votes
+                && matches!(replica.state(), ReplicaStatus::Healthy | ReplicaStatus::Lagging)
+                && replica.behind_ms == 0,
         );
     }
     if there * 2 <= voting {
@@ -65,7 +67,7 @@ mod tests {
     use super::*;
     use phoenixmldb_proto::admin::{NodeView, ReplicaView};
 
-    /// Three nodes with a copy each, as last known. The leader was lost two seconds ago.
+    /// Three nodes with a replica each, as last known. The leader was lost two seconds ago.
     fn last_known(states: [&str; 3]) -> ClusterSnapshot {
         let names = ["node1", "node2", "node3"];
         let node = |(name, state): (&str, &str)| NodeView {
@@ -100,7 +102,7 @@ mod tests {
     type Case = ([&'static str; 3], &'static [&'static str], [&'static str; 3], &'static str, &'static str);
 
     #[test]
-    fn silent_nodes_are_suspect_and_their_copies_missing() {
+    fn silent_nodes_are_suspect_and_their_replicas_missing() {
         let cases: [Case; 5] = [
             (["healthy"; 3], &[], ["healthy"; 3], "ok", "node1"),
             (["healthy"; 3], &["node1"], ["suspect", "healthy", "healthy"], "under-replicated", ""),

@@ -27,7 +27,7 @@ fn any_command() -> impl Strategy<Value = Command> {
         }),
         2 => (1_u64..5).prop_map(|n| forget(&format!("node{n}"))),
         2 => (0_u32..6, prop::collection::vec(1_u64..5, 1..4), prop::collection::vec(1_u64..5, 0..4))
-            .prop_map(|(shard, copies, clock)| arrange(&[(shard, &copies)], &clock)),
+            .prop_map(|(shard, replicas, clock)| arrange(&[(shard, &replicas)], &clock)),
         2 => (prop::collection::vec(0_u32..6, 1..3), 1_u64..40).prop_map(|(shards, until_ms)| pin(&shards, until_ms)),
         1 => any::<bool>().prop_map(|is_paused| {
             balance(if is_paused { Balancing::Paused } else { Balancing::Running { moves_max: 2 } })

@@ -155,7 +155,7 @@ fn networks(texts: &[&str]) -> BTreeSet<Network> {
     texts.iter().map(|text| text.parse().unwrap()).collect()
 }
 
-/// Moves copies of shards. Each list of nodes ends with that of the old copy.
+/// Moves replicas of shards. Each list of nodes ends with that of the old replica.
 fn moves(shards: &[(u32, &[u64])]) -> Command {
     let plan = |(shard, ids): &(u32, &[u64])| {
         let replicas: Vec<Replica> = ids.iter().map(|id| replica(&format!("node{id}"), *id)).collect();
@@ -241,7 +241,7 @@ fn an_impossible_snapshot_is_refused() {
     };
     wrong(|s| s.identity = None, "the state has contents but no cluster identity");
     wrong(|s| s.next_container = 1, "container orders has an invalid or duplicate ID, 1");
-    wrong(|s| s.shards.clock.clear(), "the shards and the clock group must be placed together");
+    wrong(|s| s.shards.clock.clear(), "the shards and the timestamp oracle must be placed together");
     wrong(|s| s.nodes.clear(), "node1 is not a data node with identity 0000000000000001");
     wrong(|s| drop(s.shards.shards.pop()), "hash ranges do not reach the end of the hash space");
     wrong(

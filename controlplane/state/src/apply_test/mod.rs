@@ -107,7 +107,7 @@ fn replica(text: &str, raft_id: u64) -> Replica {
     Replica { node: name(text), raft_id: RaftId(raft_id) }
 }
 
-/// All shards and the clock group on one node.
+/// All shards and the oracle on one node.
 fn place(text: &str, raft_id: u64) -> Command {
     let copy = replica(text, raft_id);
     Command::Place { shards: vec![vec![copy.clone()]; 4], clock: vec![copy], now_ms: 6 }
@@ -180,14 +180,14 @@ fn forming_refuses_invalid_settings() {
     );
 }
 
-/// Copies of shards on `node1`, `node2`, … by number, and of the clock group.
+/// Replicas of shards on `node1`, `node2`, … by number, and of the oracle.
 fn arrange(shards: &[(u32, &[u64])], clock: &[u64]) -> Command {
     let copies = |ids: &[u64]| ids.iter().map(|id| replica(&format!("node{id}"), *id)).collect::<Vec<_>>();
     let shards = shards.iter().map(|(shard, ids)| Arrangement { shard: ShardId(*shard), replicas: copies(ids) });
     Command::Arrange { shards: shards.collect(), clock: copies(clock), now_ms: 12 }
 }
 
-/// Leaves shards with one copy each, on the node of this number.
+/// Leaves shards with one replica each, on the node of this number.
 fn accept_data_loss(shards: &[(u32, u64)]) -> Command {
     let alone = |(shard, id): &(u32, u64)| Arrangement {
         shard: ShardId(*shard),
@@ -262,7 +262,7 @@ fn checked(found: &[(u32, &str)], now_ms: u64) -> Command {
 }
 
 #[test]
-fn differing_copies_are_remembered_until_equal() {
+fn differing_replicas_are_remembered_until_equal() {
     let mut state = formed();
     apply(&mut state, &register("node1", 1));
     apply(&mut state, &place("node1", 1));

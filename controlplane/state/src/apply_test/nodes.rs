@@ -53,14 +53,14 @@ fn invalid_node_descriptions_are_refused() {
 }
 
 #[test]
-fn a_node_with_copies_keeps_its_data_role() {
+fn a_node_with_replicas_keeps_its_data_role() {
     let mut state = formed();
     for (text, id) in [("node1", 1), ("node2", 2)] {
         apply(&mut state, &register(text, id));
     }
     assert_eq!(apply(&mut state, &place("node1", 1)), Outcome::Done);
     let without = |text, id| register_node(MapNode { data: false, ..node(text, id) });
-    // Four shards and the clock group.
+    // Four shards and the oracle.
     let in_use = Refusal::NodeInUse { name: "node1".into(), copies: 5 };
     assert_eq!(refusal(&mut state, &without("node1", 1)), in_use);
     assert_eq!(refusal(&mut state, &forget("node1")), in_use);
@@ -86,7 +86,7 @@ fn a_removed_disk_stays_out_and_its_name_is_free() {
 }
 
 #[test]
-fn a_lost_disk_keeps_its_copies_in_the_map_under_another_name() {
+fn a_lost_disk_keeps_its_replicas_in_the_map_under_another_name() {
     let mut state = formed();
     for (text, id) in [("node1", 1), ("node2", 2)] {
         apply(&mut state, &register(text, id));
@@ -96,8 +96,8 @@ fn a_lost_disk_keeps_its_copies_in_the_map_under_another_name() {
     assert_eq!(refusal(&mut state, &replace("node7")).code(), Code::NodeNotFound);
     assert_eq!(apply(&mut state, &replace("node1")), Outcome::Done);
     let old = &state.nodes[&name("node1-old")];
-    assert_eq!((old.draining, old.node.raft_id, state.copies_on(&name("node1-old"))), (true, RaftId(1), 5));
-    assert!(state.announced.contains_key(&name("node1")) && !state.holds_copies(&name("node1")));
+    assert_eq!((old.draining, old.node.raft_id, state.replicas_on(&name("node1-old"))), (true, RaftId(1), 5));
+    assert!(state.announced.contains_key(&name("node1")) && !state.holds_replicas(&name("node1")));
     assert_eq!(refusal(&mut state, &replace("node2")), Refusal::FormerNameTaken("node1-old".into()));
     let map = state.map().unwrap();
     assert!(map.is_replaced(&name("node1"), RaftId(1)) && !map.is_replaced(&name("node2"), RaftId(2)));

@@ -1,4 +1,4 @@
-//! Shards are placed, and get more copies.
+//! Shards are placed, and get more replicas.
 
 use super::*;
 
@@ -9,7 +9,7 @@ fn shards_are_placed_once_by_a_valid_plan() {
         apply(&mut state, &register(&format!("node{id}"), id));
     }
     apply(&mut state, &register_node(MapNode { data: false, ..node("control1", 9) }));
-    let copies = |ids: std::ops::RangeInclusive<u64>| ids.map(|id| replica(&format!("node{id}"), id)).collect();
+    let replicas = |ids: std::ops::RangeInclusive<u64>| ids.map(|id| replica(&format!("node{id}"), id)).collect();
     let plan = |shards: Vec<Vec<Replica>>, clock: Vec<Replica>| Command::Place { shards, clock, now_ms: 6 };
     let mut wrong = |command: &Command, rule: &str| {
         assert_eq!(refusal(&mut state, command), Refusal::BadPlan(rule.into()));
@@ -17,20 +17,20 @@ fn shards_are_placed_once_by_a_valid_plan() {
     wrong(&place("node1", 7), "node1 is not a data node with identity 0000000000000007");
     wrong(&place("control1", 9), "control1 is not a data node with identity 0000000000000009");
     wrong(&place("node9", 9), "node9 is not a data node with identity 0000000000000009");
-    wrong(&plan(vec![copies(1..=3); 3], copies(1..=3)), "its shard count is 3; expected 4");
-    wrong(&plan(vec![copies(1..=4); 4], copies(1..=3)), "shard 0 has 4 replicas; expected 1 to 3");
-    wrong(&plan(vec![vec![]; 4], copies(1..=3)), "shard 0 has 0 replicas; expected 1 to 3");
+    wrong(&plan(vec![replicas(1..=3); 3], replicas(1..=3)), "its shard count is 3; expected 4");
+    wrong(&plan(vec![replicas(1..=4); 4], replicas(1..=3)), "shard 0 has 4 replicas; expected 1 to 3");
+    wrong(&plan(vec![vec![]; 4], replicas(1..=3)), "shard 0 has 0 replicas; expected 1 to 3");
     wrong(
-        &plan(vec![copies(1..=3); 4], copies(1..=2)),
-        "the clock group needs an odd number of replicas on distinct nodes (replicas: 2, nodes: 2)",
+        &plan(vec![replicas(1..=3); 4], replicas(1..=2)),
+        "the timestamp oracle needs an odd number of replicas on distinct nodes (replicas: 2, nodes: 2)",
     );
     let twice = vec![replica("node1", 1); 3];
     wrong(
-        &plan(vec![copies(1..=3); 4], twice.clone()),
-        "the clock group needs an odd number of replicas on distinct nodes (replicas: 3, nodes: 1)",
+        &plan(vec![replicas(1..=3); 4], twice.clone()),
+        "the timestamp oracle needs an odd number of replicas on distinct nodes (replicas: 3, nodes: 1)",
     );
-    wrong(&plan(vec![twice; 4], copies(1..=3)), "shard 0 has two replicas on one node");
-    assert_eq!(apply(&mut state, &plan(vec![copies(1..=3); 4], copies(1..=5))), Outcome::Done);
+    wrong(&plan(vec![twice; 4], replicas(1..=3)), "shard 0 has two replicas on one node");
+    assert_eq!(apply(&mut state, &plan(vec![replicas(1..=3); 4], replicas(1..=5))), Outcome::Done);
     let map = state.map().unwrap();
     assert_eq!(map.shards.epoch, Epoch(1));
     assert!(map.shards.locate(0).is_some() && map.shards.locate(u64::MAX).is_some());
@@ -39,7 +39,7 @@ fn shards_are_placed_once_by_a_valid_plan() {
 }
 
 #[test]
-fn arranging_copies_takes_none_away() {
+fn arranging_replicas_takes_none_away() {
     let mut state = formed();
     for id in 1..=4 {
         apply(&mut state, &register(&format!("node{id}"), id));
@@ -53,7 +53,7 @@ fn arranging_copies_takes_none_away() {
     assert_eq!((state.shards.epoch, state.shards.clock_epoch, epochs(&state)), (Epoch(2), Epoch(2), vec![2, 2, 1, 1]));
     assert_eq!(state.version, version + 1);
 
-    // Another preferred leader needs no new epoch: every copy stays on its node.
+    // Another preferred leader needs no new epoch: every replica stays on its node.
     assert_eq!(apply(&mut state, &arrange(&[(0, &[3, 1, 2])], &[])), Outcome::Done);
     assert_eq!((last_event(&state).2, epochs(&state)), ("1 leaders chosen anew", vec![2, 2, 1, 1]));
     let before = state.clone();
@@ -65,8 +65,8 @@ fn arranging_copies_takes_none_away() {
         (arrange(&[(0, &[1, 2, 3, 3])], &[]), "shard 0 would lose a replica or have two on one node"),
         (arrange(&[(0, &[1, 2, 3, 4])], &[]), "shard 0 would have 4 replicas; the limit is 3"),
         (arrange(&[(0, &[1, 2, 3, 9])], &[]), "node9 is not a data node with identity 0000000000000009"),
-        (arrange(&[], &[1, 2, 3, 4]), "the clock group must keep its replicas and have an odd number of them"),
-        (arrange(&[], &[1]), "the clock group must keep its replicas and have an odd number of them"),
+        (arrange(&[], &[1, 2, 3, 4]), "the timestamp oracle must keep its replicas and have an odd number of them"),
+        (arrange(&[], &[1]), "the timestamp oracle must keep its replicas and have an odd number of them"),
     ] {
         assert_eq!(refusal(&mut state, &wrong), Refusal::BadPlan(rule.into()));
     }
@@ -82,7 +82,10 @@ fn a_shard_without_a_majority_goes_on_with_what_is_left() {
     apply(&mut state, &arrange(&[(0, &[1, 2, 3])], &[]));
     let group = |id| GroupId::shard(ShardId(id));
     assert_eq!(apply(&mut state, &accept_data_loss(&[(0, 2)])), Outcome::Done);
-    assert_eq!((state.shards.copies(group(0)), state.shards.copies(group(1)).len()), (&[replica("node2", 2)][..], 1));
+    assert_eq!(
+        (state.shards.replicas_of(group(0)), state.shards.replicas_of(group(1)).len()),
+        (&[replica("node2", 2)][..], 1)
+    );
     assert_eq!(state.shards.alone_since(group(0)), Some(state.shards.epoch));
     let event = (Level::Warn, "shard 0", "goes on with the copy on node2 alone: what only node1, node3 had is lost");
     assert_eq!(last_event(&state), event);

@@ -127,7 +127,7 @@ impl Coordinator {
     }
 
     /// An intact block from a replica on another node. Error: what each of them has answered.
-    pub async fn block_of_another_copy(&self, shard: ShardId, request: &BlocksRequest) -> Result<Vec<u8>, String> {
+    pub async fn block_of_another_replica(&self, shard: ShardId, request: &BlocksRequest) -> Result<Vec<u8>, String> {
         let mut tried = Vec::new();
         for node in self.router().candidates(shard).into_iter().filter(|node| node.name != *self.router().own()) {
             let answer =

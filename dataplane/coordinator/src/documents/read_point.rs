@@ -1,7 +1,7 @@
 //! Chooses the timestamp at which all shards of one request are read.
 //!
 //! ```text
-//!  strong  a new timestamp of the clock group           served by the leader of each shard
+//!  strong  a new timestamp of the oracle           served by the leader of each shard
 //!  stale   the lowest resolved timestamp of all shards  served by any replica that has resolved it
 //!  given   the caller's timestamp instead of either
 //! ```
@@ -56,7 +56,7 @@ impl Coordinator {
         }
     }
 
-    /// A new timestamp of the clock group. Error: the clock group has no quorum within reach. On the minority side of a
+    /// A new timestamp of the oracle. Error: the oracle has no quorum within reach. On the minority side of a
     /// partition the error is [`CoordinatorError::NoQuorum`], which clients do not wait out as they do an election.
     #[boxed]
     pub async fn now(&self, limit: Duration) -> Result<Timestamp, CoordinatorError> {

@@ -52,7 +52,7 @@ struct Round {
     silent: BTreeSet<String>,
     /// The earliest time at which a replica lost its group, in milliseconds since 1970.
     cut_off_ms: Option<u64>,
-    /// Why the clock group gave no timestamp.
+    /// Why the oracle gave no timestamp.
     clock: Option<String>,
     /// Set if the round has left out a majority that ignores pings.
     lost_contact: Option<LostContact>,
@@ -261,7 +261,7 @@ where
         }
         let now = Instant::now();
         let (give_up, next) = if round.clock.is_some() {
-            // The node that asked the clock group has already waited for an election there.
+            // The node that asked the oracle has already waited for an election there.
             (started + quorum_wait, now)
         } else if round.has_majority() {
             router.record_quorum(shard);

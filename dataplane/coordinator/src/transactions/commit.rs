@@ -192,7 +192,7 @@ impl Coordinator {
             admitted: admitted.into(),
         };
         let open_ms = u64::try_from(transaction.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
-        // This node's clock and the clock group drift apart, and the time of the clock group may have jumped.
+        // This node's clock and the oracle drift apart, and the time of the oracle may have jumped.
         let now = match open_ms < LOCAL_CLOCK_MS_MAX {
             true => start_ts.plus_ms(open_ms),
             false => self.now(limit).await?,

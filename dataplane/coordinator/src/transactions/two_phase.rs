@@ -359,7 +359,7 @@ impl CommitDriver {
         let status = asked.map_err(|error| format!("{doubt}; {error}"))?;
         if status == TxnStatus::Aborted {
             // Shards also say "aborted" about transactions that they have forgotten. That happens here only if the time
-            // of the clock group has jumped far ahead.
+            // of the oracle has jumped far ahead.
             let left = deadline.saturating_duration_since(Instant::now());
             let now = self.coordinator.transport().timestamp(left).await;
             let now = now.map_err(|reason| format!("{doubt}; no timestamp: {reason}"))?;

@@ -1,6 +1,6 @@
-//! Replaces a damaged block by that of another copy, when a read has found it.
+//! Replaces a damaged block by that of another replica, when a read has found it.
 //!
-//! The block is written without the log: every copy has, or had, the same bytes under the same key, so the copies only become equal
+//! The block is written without the log: every replica has, or had, the same bytes under the same key, so the replicas only become equal
 //! again.
 
 use super::state::InstallGuard;
@@ -19,7 +19,7 @@ pub struct StoredVersion<'a> {
     pub kv: &'a dyn Kv,
     pub guard: &'a InstallGuard,
     pub counters: &'a Counters,
-    /// The way to the other copies; `None`: they are not to be asked.
+    /// The way to the other replicas; `None`: they are not to be asked.
     pub coordinator: Option<&'a dyn ClusterAccess>,
     pub shard: ShardId,
     pub container: ContainerId,

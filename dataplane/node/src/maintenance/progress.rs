@@ -119,7 +119,7 @@ impl GcPass {
 
 /// Finds out which sessions have been unused for long enough.
 ///
-/// Their age is measured with this node's monotonic clock. The clock group's time may jump ahead, and then a session
+/// Their age is measured with this node's monotonic clock. The oracle's time may jump ahead, and then a session
 /// would be forgotten too early, and a repeated write applied a second time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct SessionExpiry {
@@ -159,7 +159,7 @@ mod tests {
         let mut sessions = SessionExpiry::default();
         assert_eq!(sessions.due(begun, Timestamp(10)), None, "no session is known to be old yet");
         let jumped = Timestamp::from_ms(u64::MAX >> 20);
-        assert_eq!(sessions.due(begun + hour / 2, jumped), None, "the clock group has jumped");
+        assert_eq!(sessions.due(begun + hour / 2, jumped), None, "the timestamp oracle has jumped");
         let due = sessions.due(begun + hour, Timestamp(30));
         assert_eq!(due, Some((Timestamp(10), SessionId(0))), "unused since the mark");
         sessions.advance(Timestamp(10), Some(SessionId(7)));

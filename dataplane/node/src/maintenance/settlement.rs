@@ -1,4 +1,4 @@
-//! Removes the copies of purged data from the state of a shard that is led here: stored results, columns and text indexes.
+//! Removes the replicas of purged data from the state of a shard that is led here: stored results, columns and text indexes.
 
 use crate::error::failed;
 use crate::replicas::Replicas;

@@ -51,7 +51,7 @@ struct Gauges {
     admission: AdmissionStatus,
     pinned_ms: u64,
     jobs: BTreeMap<&'static str, JobStatus>,
-    /// For each copy here, how far it is behind its leader in time.
+    /// For each replica here, how far it is behind its leader in time.
     lag_ms: BTreeMap<ShardId, u64>,
 }
 
@@ -198,8 +198,8 @@ impl NodeMetrics {
         }
     }
 
-    /// For each copy, how far it is behind its leader in time. Leaders resolve a timestamp about once a second, and
-    /// followers get it through the log or with a heartbeat. A new copy has none yet, and is left out.
+    /// For each replica, how far it is behind its leader in time. Leaders resolve a timestamp about once a second, and
+    /// followers get it through the log or with a heartbeat. A new replica has none yet, and is left out.
     fn lag_ms(&self, now: Timestamp) -> BTreeMap<ShardId, u64> {
         let led = self.replicas.led();
         let lag_ms = |shard: ShardId| {

@@ -2,7 +2,7 @@
 
 use super::Replicas;
 use crate::error::failed;
-use crate::limits::{CLOCK_WAIT_MS, FEED_BATCH_MS, RESOLVED_INTERVAL_MS};
+use crate::limits::{FEED_BATCH_MS, ORACLE_WAIT_MS, RESOLVED_INTERVAL_MS};
 use crate::transactions::locks::LockScope;
 use phoenixmldb_executor::{FeedReader, check_view, version_of};
 use phoenixmldb_protocol::transport::{
@@ -45,7 +45,7 @@ impl Replicas {
     /// A node that has all replicas resolves no timestamps for idle shards by itself. After a failure, the feed stays
     /// where it is and asks again.
     async fn resolve_on_demand(&self, shard: ShardId, group: &RaftGroup, cursor: Timestamp) {
-        let now = async || self.coordinator().ok()?.now(Duration::from_millis(CLOCK_WAIT_MS)).await.ok();
+        let now = async || self.coordinator().ok()?.now(Duration::from_millis(ORACLE_WAIT_MS)).await.ok();
         let resolve = async {
             let mut at = now().await?;
             // Under steady writes, a consumer that keeps up would otherwise ask for pages of one event in a tight loop.

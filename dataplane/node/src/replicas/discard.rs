@@ -67,7 +67,7 @@ impl Replicas {
     /// map, so the map does not say what a majority is.
     pub(crate) fn settled_commit_index(&self, map: &ClusterMap, id: GroupId) -> Result<u64, String> {
         let status = self.groups.get(id).ok_or("its replica here is not open")?.status();
-        let placed: BTreeSet<u64> = map.shards.copies(id).iter().map(|replica| replica.raft_id.0).collect();
+        let placed: BTreeSet<u64> = map.shards.replicas_of(id).iter().map(|replica| replica.raft_id.0).collect();
         match !status.is_changing_voters() && status.agreed_voters == placed {
             true => Ok(status.committed),
             false => Err("its replicas are being moved or rebuilt".to_owned()),
@@ -95,7 +95,7 @@ impl Replicas {
         let open: Vec<RaftGroup> = groups.iter().filter_map(|id| self.groups.get(*id)).collect();
         Groups::resign_from(&open, Duration::from_millis(DISCARD_HAND_OVER_MS_MAX)).await;
         for group in groups {
-            self.remove_copy(*group, "it may be corrupt, and will be rebuilt from the other replicas").await?;
+            self.remove_replica(*group, "it may be corrupt, and will be rebuilt from the other replicas").await?;
         }
         if let Some(erase) = erase {
             blocking(erase).map_err(storage_fault("erasing the corrupt database"))?;

@@ -1,4 +1,4 @@
-//! When the leadership of a shard goes back to its preferred copy, so that leaders stay spread after a failure.
+//! When the leadership of a shard goes back to its preferred replica, so that leaders stay spread after a failure.
 //!
 //! The first time it goes back at once. A preferred leader that loses the shard again soon is overloaded or has a bad
 //! connection, and each change of leaders delays writes. So the delay doubles each time.
@@ -8,7 +8,7 @@ use phoenixmldb_types::RaftId;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The failbacks of one shard, as seen by the node that leads it in place of the preferred copy.
+/// The failbacks of one shard, as seen by the node that leads it in place of the preferred replica.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Failback {
     /// The replica that the delay applies to.

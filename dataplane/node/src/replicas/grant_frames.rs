@@ -4,7 +4,7 @@
 //! that does not lead passes the request on to its leader. An empty request is one for `distortion.rs`.
 
 use super::Replicas;
-use crate::limits::CLOCK_WAIT_MS;
+use crate::limits::ORACLE_WAIT_MS;
 use bytes::Bytes;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::Peer;
@@ -38,8 +38,8 @@ impl Replicas {
     pub(super) fn serve_grants(self: &Arc<Self>) {
         let replicas = Arc::downgrade(self);
         self.groups.handle_requests(Box::new(move |group, body| {
-            let asks_for_distortion = group == GroupId::CLOCK && body.is_empty();
-            let frame = GrantFrame::decode(body).filter(|_| group == GroupId::CLOCK);
+            let asks_for_distortion = group == GroupId::ORACLE && body.is_empty();
+            let frame = GrantFrame::decode(body).filter(|_| group == GroupId::ORACLE);
             let replicas = replicas.upgrade();
             Box::pin(async move {
                 let replicas = replicas.ok_or("the node is stopping")?;
@@ -54,12 +54,12 @@ impl Replicas {
     }
 
     async fn answer_frame(&self, frame: GrantFrame) -> Result<Timestamp, TransportError> {
-        let leader = frame.may_relay.then(|| self.groups.get(GroupId::CLOCK)?.leader()).flatten();
+        let leader = frame.may_relay.then(|| self.groups.get(GroupId::ORACLE)?.leader()).flatten();
         let Some(leader) = leader.filter(|leader| leader.raft_id != self.groups.config().own.raft_id) else {
             return self.grant(frame.count).await;
         };
         let relayed = self.send_frame(&leader, GrantFrame { may_relay: false, ..frame });
-        let first = tokio::time::timeout(Duration::from_millis(CLOCK_WAIT_MS), relayed).await;
+        let first = tokio::time::timeout(Duration::from_millis(ORACLE_WAIT_MS), relayed).await;
         first.unwrap_or(Ok(None))?.ok_or(TransportError::NotLeader { leader: None })
     }
 
@@ -68,14 +68,14 @@ impl Replicas {
         self.send_frame(&Peer::from(node), GrantFrame { count, may_relay: false }).await
     }
 
-    /// Asks a member of the clock group to get timestamps from its leader.
+    /// Asks a member of the oracle to get timestamps from its leader.
     pub(crate) async fn request_grant_through(&self, node: &MapNode, count: u32) -> Result<Timestamp, TransportError> {
         let first = self.send_frame(&Peer::from(node), GrantFrame { count, may_relay: true }).await?;
         first.ok_or(TransportError::NotLeader { leader: None })
     }
 
     async fn send_frame(&self, peer: &Peer, frame: GrantFrame) -> Result<Option<Timestamp>, TransportError> {
-        match self.groups.request(peer, GroupId::CLOCK, frame.encode()).await {
+        match self.groups.request(peer, GroupId::ORACLE, frame.encode()).await {
             Ok(body) => Ok(body[..].try_into().ok().map(|first| Timestamp(u64::from_be_bytes(first)))),
             Err(phoenixmldb_raft::TransportError::Refused { .. }) => Ok(None),
             Err(phoenixmldb_raft::TransportError::Unreachable { reason, .. }) => {

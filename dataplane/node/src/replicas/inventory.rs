@@ -3,7 +3,7 @@
 use super::Replicas;
 use crate::error::failed;
 use crate::limits::INVENTORY_QUORUM_MS_MAX;
-use crate::machine::clock_state;
+use crate::machine::oracle_state;
 use phoenixmldb_proto::internal::InventoryResponse;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::blocking;
@@ -17,13 +17,13 @@ use std::time::Duration;
 impl Replicas {
     pub(crate) async fn inventory(&self) -> Result<InventoryResponse, TransportError> {
         let limit = Duration::from_millis(INVENTORY_QUORUM_MS_MAX);
-        let leads_oracle = match self.groups.get(GroupId::CLOCK) {
+        let leads_oracle = match self.groups.get(GroupId::ORACLE) {
             Some(oracle) => matches!(tokio::time::timeout(limit, oracle.quorum_barrier()).await, Ok(Ok(_))),
             None => false,
         };
         let stored = blocking(|| self.read_inventory()).map_err(|error| failed(&error))?;
         let own = self.groups.config().own.raft_id;
-        let oracle = self.groups.get(GroupId::CLOCK);
+        let oracle = self.groups.get(GroupId::ORACLE);
         let votes_in_oracle =
             oracle.is_some_and(|oracle| oracle.status().voters.contains_key(&own) && !oracle.is_abstaining());
         Ok(InventoryResponse { leads_oracle, votes_in_oracle, ..stored })
@@ -33,7 +33,7 @@ impl Replicas {
         // Not only the open groups, because the node may have just started.
         let shard_count = self.map().map_or(0, |map| map.shards.numbers_used());
         let view = self.kv.snapshot();
-        let mut newest = clock_state(&*self.kv)?.bound;
+        let mut newest = oracle_state(&*self.kv)?.bound;
         let mut containers = BTreeSet::new();
         for shard in (0..shard_count).map(ShardId) {
             newest = newest.max(meta::timestamp(&*view, shard, MetaTag::LastCommit)?).max(self.newest_resolved(shard)?);

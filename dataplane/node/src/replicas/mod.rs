@@ -1,9 +1,8 @@
-//! The replicas of this node, both of shards and of the clock group.
+//! The replicas of this node, both of shards and of the oracle.
 //!
 //! `transactions/`, `maintenance/` and `split/` add methods to [`Replicas`] as well.
 
 mod changes;
-mod clock_leader;
 pub(crate) mod column_pace;
 mod contact;
 mod discard;
@@ -17,6 +16,7 @@ pub(crate) mod index_builds;
 mod inventory;
 mod local_reads;
 mod log_loss;
+mod oracle_leader;
 pub(crate) mod oracle_zone;
 mod purge;
 mod read;
@@ -53,7 +53,7 @@ use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup, blocking};
 use phoenixmldb_runtime::jobs::Jobs;
 use phoenixmldb_runtime::sizing::Sizing;
-use phoenixmldb_shard::clock::TimestampAllocator;
+use phoenixmldb_shard::oracle::TimestampAllocator;
 use phoenixmldb_store::Kv;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::shard_map::{Replica, Shard};
@@ -70,7 +70,7 @@ pub struct ReplicasConfig {
     /// Raft groups of this process.
     pub groups: Arc<Groups>,
     pub kv: Arc<dyn Kv>,
-    /// For timestamps, while this node leads the clock group.
+    /// For timestamps, while this node leads the oracle.
     pub clock: Arc<dyn Clock>,
     /// The cluster map as this node knows it.
     pub map: watch::Receiver<Option<Arc<ClusterMap>>>,
@@ -114,7 +114,7 @@ pub struct Replicas {
     state_changes: Mutex<HashMap<ShardId, Arc<StateChanges>>>,
     /// Folder in which snapshots wait until they are installed.
     spool: PathBuf,
-    /// Gives out timestamps while this node leads the clock group, and the term in which it does.
+    /// Gives out timestamps while this node leads the oracle, and the term in which it does.
     allocator: tokio::sync::Mutex<Option<(u64, TimestampAllocator)>>,
     /// Reaches other shards: the record of a transaction whose lock is here may be there.
     coordinator: OnceLock<Arc<QueryCoordinator>>,
@@ -125,9 +125,9 @@ pub struct Replicas {
     unreported_losses: Mutex<Vec<ShardId>>,
     /// Held while replicas are opened, removed or discarded.
     placement: tokio::sync::Mutex<()>,
-    /// For shards that this node leads in place of their preferred copy.
+    /// For shards that this node leads in place of their preferred replica.
     failbacks: Mutex<HashMap<ShardId, Failback>>,
-    /// The newest epoch of the shard map whose moved copies have been removed from this node.
+    /// The newest epoch of the shard map whose moved replicas have been removed from this node.
     removed_epoch: Mutex<Option<Epoch>>,
     /// Since when this node has known that the shards of these open replicas are retired.
     retired_at: Mutex<HashMap<ShardId, tokio::time::Instant>>,
@@ -293,19 +293,22 @@ impl Replicas {
         self.groups.get(group).is_some_and(|group| group.is_cut_off()) && self.is_placed(group)
     }
 
-    /// Whether a copy of the group is open here and the map wants it here.
-    pub(crate) fn has_copy(&self, group: GroupId) -> bool {
+    /// Whether a replica of the group is open here and the map wants it here.
+    pub(crate) fn has_replica(&self, group: GroupId) -> bool {
         self.groups.get(group).is_some() && self.is_placed(group)
     }
 
-    /// Whether the map places a copy of the group here.
+    /// Whether the map places a replica of the group here.
     fn is_placed(&self, group: GroupId) -> bool {
-        self.map.borrow().as_ref().is_some_and(|map| map.shards.copies(group).iter().any(|copy| self.is_own(copy)))
+        self.map
+            .borrow()
+            .as_ref()
+            .is_some_and(|map| map.shards.replicas_of(group).iter().any(|replica| self.is_own(replica)))
     }
 
-    /// Whether a copy is on this node's disk. A node whose disk was wiped has the same name and another Raft identity.
-    fn is_own(&self, copy: &Replica) -> bool {
-        copy.node == self.own && copy.raft_id.0 == self.groups.config().own.raft_id
+    /// Whether a replica is on this node's disk. A node whose disk was wiped has the same name and another Raft identity.
+    fn is_own(&self, replica: &Replica) -> bool {
+        replica.node == self.own && replica.raft_id.0 == self.groups.config().own.raft_id
     }
 
     /// Waits until the replica here is cut off. Cancel safe.
@@ -339,7 +342,7 @@ impl Replicas {
         }
         let group = self.groups.get(id).ok_or(TransportError::NoReplica)?;
         let is_agreed = group.change_members(voters).await.map_err(|error| self.group_error(&group, &error))?;
-        // The answer lets the old replica be deleted, so the only copy must not depend on the write-ahead log. A change of
+        // The answer lets the old replica be deleted, so the only replica must not depend on the write-ahead log. A change of
         // voters flushes the state itself, but postpones that on an exhausted disk.
         if is_agreed && voters.len() == 1 {
             blocking(|| self.kv.flush()).map_err(|error| failed(&error))?;
@@ -382,7 +385,7 @@ impl Replicas {
         if map.precedes_baseline() {
             return Some("forming: waiting for a control leader to upgrade the data".to_owned());
         }
-        let own = |shard: &&Shard| shard.replicas.iter().any(|copy| self.is_own(copy));
+        let own = |shard: &&Shard| shard.replicas.iter().any(|replica| self.is_own(replica));
         let leaderless =
             |shard: &&Shard| self.groups.get(GroupId::shard(shard.id)).is_none_or(|group| group.leader().is_none());
         let missing: Vec<String> =

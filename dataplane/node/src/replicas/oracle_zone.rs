@@ -12,7 +12,7 @@ impl Replicas {
     async fn hand_over_oracle(&self, failback: &mut Failback) -> Option<Result<(), GroupError>> {
         let map = self.map().filter(|map| !map.settings.leader_zone.is_empty())?;
         let is_inside = |name: &NodeName| map.node(name).is_some_and(|node| node.zone == map.settings.leader_zone);
-        let group = self.groups.get(GroupId::CLOCK).filter(|_| !is_inside(&self.own))?;
+        let group = self.groups.get(GroupId::ORACLE).filter(|_| !is_inside(&self.own))?;
         let term = group.leadership()?.term;
         let inside = Vec::from_iter(
             map.shards.clock.iter().filter(|replica| is_inside(&replica.node)).map(|replica| replica.raft_id),

@@ -4,7 +4,7 @@
 //!  replica made ready for a timestamp ─► view of the database ─► check that the view has all versions of then ─► read
 //! ```
 //!
-//! Any copy serves stale reads, at its resolved timestamp, and its own hash. The leader serves all other reads,
+//! Any replica serves stale reads, at its resolved timestamp, and its own hash. The leader serves all other reads,
 //! except as in `local_reads.rs`.
 //! The crate `phoenixmldb-executor` checks views and runs fragments.
 

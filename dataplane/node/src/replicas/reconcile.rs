@@ -1,7 +1,7 @@
 //! Opens replicas as the cluster map says, and keeps the shards that are led here in step with the map.
 //!
 //! ```text
-//!  the map changed, or some time passed ─► remove moved copies ─► open placed ones ─► initialise new groups
+//!  the map changed, or some time passed ─► remove moved replicas ─► open placed ones ─► initialise new groups
 //!  every shard led here ─► its range and containers ─► failback ─► maintenance ─► resolved timestamp
 //! ```
 //!
@@ -12,7 +12,7 @@ use super::{Leading, Replicas, index_builds, serving};
 use crate::limits::{
     FIRST_ENTRY_WAIT_MS, IDLE_ROUND_INTERVAL_MS, INITIALISE_AFTER_MS, RECONCILE_MS, RESOLVED_INTERVAL_MS,
 };
-use crate::machine::{ClockMachine, ShardMachine};
+use crate::machine::{OracleMachine, ShardMachine};
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_protocol::transport::TransportError;
@@ -90,7 +90,7 @@ impl Replicas {
                 self.seeds.discard_if_idle();
                 // A removal must not overlap the installation of a seed.
                 if !self.seeds.is_transferring() {
-                    self.remove_moved_copies(&known).await?;
+                    self.remove_moved_replicas(&known).await?;
                 }
                 let is_new_second = Instant::now() >= next_second;
                 if is_new_second || opened_version != Some(known.version) {
@@ -101,7 +101,7 @@ impl Replicas {
                 self.failbacks.lock().retain(|shard, failback| {
                     known
                         .shards
-                        .copies(GroupId::shard(*shard))
+                        .replicas_of(GroupId::shard(*shard))
                         .first()
                         .is_some_and(|first| failback.is_for(first.raft_id))
                 });
@@ -188,14 +188,14 @@ impl Replicas {
                     if goes_on_alone {
                         self.groups.make_only_member(id, &mut machine).await?;
                     }
-                    self.groups.open_copy(id, Box::new(machine), has_others).await?
+                    self.groups.open_replica(id, Box::new(machine), has_others).await?
                 }
                 None => {
-                    let mut machine = ClockMachine::new(self.kv.clone());
+                    let mut machine = OracleMachine::new(self.kv.clone());
                     if goes_on_alone {
                         self.groups.make_only_member(id, &mut machine).await?;
                     }
-                    self.groups.open_copy(id, Box::new(machine), has_others).await?
+                    self.groups.open_replica(id, Box::new(machine), has_others).await?
                 }
             };
             self.opened_at.lock().insert(id, tokio::time::Instant::now());
@@ -205,10 +205,10 @@ impl Replicas {
         Ok(wanted.iter().all(|placed| self.groups.get(placed.id).is_some_and(|group| group.has_members())))
     }
 
-    /// Whether the map leaves a shard with the copy of this node alone, and the shard has not gone on like that yet. The shard
-    /// notes the epoch as soon as it does: the map on the disk may be older, and the shard may have got other copies since.
+    /// Whether the map leaves a shard with the replica of this node alone, and the shard has not gone on like that yet. The shard
+    /// notes the epoch as soon as it does: the map on the disk may be older, and the shard may have got other replicas since.
     pub(super) fn is_to_go_on_alone(&self, map: &ClusterMap, id: GroupId) -> bool {
-        if id == GroupId::CLOCK {
+        if id == GroupId::ORACLE {
             // The oracle notes no epoch. Instead it accepts no new members until a later map is on the disk.
             let is_alone = |map: &ClusterMap| map.shards.alone_since(id).is_some();
             return is_alone(map) && self.map().is_some_and(|newest| is_alone(&newest));
@@ -251,7 +251,7 @@ impl Replicas {
     }
 
     /// The regular work of a shard's leader: tells the shard its range, and the containers and indexes that exist, hands the
-    /// shard back to its preferred copy, maintains it, resolves a timestamp, and builds indexes. Returns whether nothing is
+    /// shard back to its preferred replica, maintains it, resolves a timestamp, and builds indexes. Returns whether nothing is
     /// left to do until the shard or the map changes.
     async fn lead_shard(&self, shard: ShardId, group: &RaftGroup, map: &ClusterMap, timestamps: &Timestamps) -> bool {
         let Some(placed) = map.shards.placed(shard) else { return false };
@@ -354,7 +354,7 @@ impl Replicas {
         }
     }
 
-    /// Gives leadership to the preferred copy, once that copy has applied the log and `failback.rs` says that it is time.
+    /// Gives leadership to the preferred replica, once that replica has applied the log and `failback.rs` says that it is time.
     async fn fail_back(&self, group: &RaftGroup, placed: &Shard, term: u64) {
         let Some(preferred) = placed.replicas.first().filter(|first| first.node != self.own) else { return };
         let status = group.status();
@@ -362,7 +362,7 @@ impl Replicas {
         if !is_due || !status.keeps_up(preferred.raft_id.0) || !status.voters.contains_key(&preferred.raft_id.0) {
             return;
         }
-        // Recorded first: if the preferred copy fails to take over, this node may lead again before the attempt has ended.
+        // Recorded first: if the preferred replica fails to take over, this node may lead again before the attempt has ended.
         let before = {
             let mut failbacks = self.failbacks.lock();
             let failback = failbacks.entry(placed.id).or_default();

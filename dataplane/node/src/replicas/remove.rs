@@ -1,16 +1,16 @@
 //! Removes the replicas that the map has moved to other nodes, and those of shards that were split or never opened.
 //!
 //! ```text
-//!  a map without this copy: its group has agreed to do without it ─► group stopped, its log removed ─► content removed
+//!  a map without this replica: its group has agreed to do without it ─► group stopped, its log removed ─► content removed
 //! ```
 //!
-//! A crash in between does no harm: the next start continues. If the map places the copy here again meanwhile, it
-//! continues from what it still holds. The control leader counts on a new copy only after this node has learned of it.
+//! A crash in between does no harm: the next start continues. If the map places the replica here again meanwhile, it
+//! continues from what it still holds. The control leader counts on a new replica only after this node has learned of it.
 
 use super::Replicas;
 use crate::error::storage_fault;
 use crate::limits::{RETIRED_KEPT_MS_MAX, RETIRED_KEPT_MS_MIN};
-use crate::machine::CLOCK_PARTITION;
+use crate::machine::ORACLE_PARTITION;
 use crate::snapshot;
 use phoenixmldb_raft::{StateFault, blocking};
 use phoenixmldb_shard::meta;
@@ -21,8 +21,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 impl Replicas {
-    /// Removes the copies that `map` has on other nodes. Does the work once for each epoch of the shard map.
-    pub(super) async fn remove_moved_copies(&self, map: &ClusterMap) -> Result<(), StateFault> {
+    /// Removes the replicas that `map` has on other nodes. Does the work once for each epoch of the shard map.
+    pub(super) async fn remove_moved_replicas(&self, map: &ClusterMap) -> Result<(), StateFault> {
         let kept_parents = self.kept_parents.lock().clone();
         for parent in kept_parents {
             self.remove_parent(map, parent).await?;
@@ -33,16 +33,16 @@ impl Replicas {
         }
         let mut is_complete = true;
         let shards = (0..map.shards.numbers_used()).map(|number| GroupId::shard(ShardId(number)));
-        for group in shards.chain((!map.shards.clock.is_empty()).then_some(GroupId::CLOCK)) {
-            // The first time, look for copies that an earlier process has left. Later only open groups can have any
+        for group in shards.chain((!map.shards.clock.is_empty()).then_some(GroupId::ORACLE)) {
+            // The first time, look for replicas that an earlier process has left. Later only open groups can have any
             // data here.
             let may_be_here = done.is_none() || self.groups.get(group).is_some();
-            // `is_placed` looks at the newest map, which may have placed the copy here again.
+            // `is_placed` looks at the newest map, which may have placed the replica here again.
             if may_be_here && !self.is_placed(group) {
                 match group.as_shard().filter(|shard| map.shards.retired.contains_key(shard)) {
                     Some(retired) if self.is_still_needed(retired) => is_complete = false,
                     Some(retired) => self.remove_parent(map, retired).await?,
-                    None => self.remove_copy(group, "the shard map no longer places it here").await?,
+                    None => self.remove_replica(group, "the shard map no longer places it here").await?,
                 }
             }
         }
@@ -63,7 +63,7 @@ impl Replicas {
             return Ok(());
         }
         self.kept_parents.lock().remove(&parent);
-        self.remove_copy(GroupId::shard(parent), "it has been split").await
+        self.remove_replica(GroupId::shard(parent), "it has been split").await
     }
 
     /// Whether the replica of a retired shard should stay for a while, because requests that chose it are still running.
@@ -78,8 +78,8 @@ impl Replicas {
         is_needed
     }
 
-    pub(super) async fn remove_copy(&self, group: GroupId, reason: &str) -> Result<(), StateFault> {
-        let place = group.as_shard().unwrap_or(CLOCK_PARTITION);
+    pub(super) async fn remove_replica(&self, group: GroupId, reason: &str) -> Result<(), StateFault> {
+        let place = group.as_shard().unwrap_or(ORACLE_PARTITION);
         let position = keyspace::meta(place, MetaTag::Position);
         let was_open = self.groups.get(group).is_some();
         self.groups.remove(group).await?;

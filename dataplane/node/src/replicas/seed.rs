@@ -90,7 +90,7 @@ impl Replicas {
     pub(super) fn waits_for_seed(self: &Arc<Self>, map: &ClusterMap, shard: ShardId) -> bool {
         let is_new = || {
             let position = self.kv.snapshot().get(Cf::Meta, &keyspace::meta(shard, MetaTag::Position));
-            map.shards.copies(GroupId::shard(shard)).len() > 1 && matches!(position, Ok(None))
+            map.shards.replicas_of(GroupId::shard(shard)).len() > 1 && matches!(position, Ok(None))
         };
         let staged = match self.seeds.next_step(shard, is_new) {
             NextStep::Open => return false,
@@ -131,9 +131,9 @@ impl Replicas {
         let deadline = Instant::now() + Duration::from_millis(SEED_LEADER_SEARCH_MS);
         loop {
             let map = self.map().ok_or("there is no cluster map")?;
-            let others = map.shards.copies(GroupId::shard(shard)).iter().filter(|copy| !self.is_own(copy));
+            let others = map.shards.replicas_of(GroupId::shard(shard)).iter().filter(|replica| !self.is_own(replica));
             let mut failures = Vec::new();
-            for node in others.filter_map(|copy| map.node(&copy.node)) {
+            for node in others.filter_map(|replica| map.node(&replica.node)) {
                 match LeaderStream::open(&map, self.own.to_string(), node, shard).await {
                     Ok(leader) => return Ok(leader),
                     Err(reason) => failures.push(format!("{}: {reason}", node.name)),

@@ -259,7 +259,7 @@ impl Replicas {
         let write = QueuedWrite { group: group.clone(), token, in_flight, entry, start_ts, guards };
         match self.write_queue.submit(write, timestamps).await {
             Ok((reply, latches)) => Ok((serving::served_outcome(&reply)?, latches)),
-            Err(WriteFailure::Clock(reason)) => Err(self.clock_error(group, reason)),
+            Err(WriteFailure::Clock(reason)) => Err(self.oracle_error(group, reason)),
             Err(WriteFailure::Group(error)) => Err(self.group_error(group, &error)),
             Err(WriteFailure::BeginsAfter(commit_ts)) => {
                 let start_ts = start_ts.unwrap_or_default();

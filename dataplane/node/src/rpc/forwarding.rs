@@ -123,7 +123,7 @@ macro_rules! document_calls {
             let Some(remote) = self.remote(&request.transaction_id) else {
                 return self.local.$name(&context, request).await;
             };
-            // The content, and its copies in the envelope and in the send buffer.
+            // The content, and its replicas in the envelope and in the send buffer.
             $(let _reservation = self.local.counters.reserve_put_memory(3 * request.$content.len() as u64)?;)?
             let answer = self.forward(&context, &remote, envelope(&context, $method, &request)).await;
             Ok(answer.map_err(|_| self.redirect(&remote))??.0)

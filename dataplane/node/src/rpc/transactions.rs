@@ -401,7 +401,7 @@ impl TransactionRpc {
             // Shards do not know who has begun a transaction.
             unfinished.retain(|part| open.iter().any(|open| open.handle == part.txn.handle()));
         }
-        // Deadlines are in the clock group's time, which may be ahead of this node's clock.
+        // Deadlines are in the oracle's time, which may be ahead of this node's clock.
         let now = coordinator.now(limit).await;
         let now = now.unwrap_or_else(|_| Timestamp::from_ms(self.clock.wall_ms()));
         let mut found: BTreeMap<TxnHandle, TransactionInfo> =

@@ -39,7 +39,7 @@ impl Comparer {
     /// Has the leader of a shard append the entry of a comparison, and returns its index.
     pub(super) async fn mark(&self, map: &ClusterMap, group: GroupId) -> Result<u64, String> {
         let mut failures = Vec::new();
-        for replica in map.shards.copies(group) {
+        for replica in map.shards.replicas_of(group) {
             match self.peers.ask(map, &replica.node, request(group, ScrubStep::Mark, 0)).await {
                 Ok(marked) => return Ok(marked.index),
                 Err(reason) => failures.push(format!("{}: {reason}", replica.node)),
@@ -51,7 +51,7 @@ impl Comparer {
     /// The digests of all replicas of a shard at the same log entry.
     pub(super) async fn digests(&self, map: &ClusterMap, group: GroupId, urgency: Urgency) -> Result<Answers, String> {
         let index = self.mark(map, group).await?;
-        let asked = map.shards.copies(group).iter().map(|replica| async move {
+        let asked = map.shards.replicas_of(group).iter().map(|replica| async move {
             let is_urgent = urgency == Urgency::Urgent;
             let request = ScrubRequest { is_urgent, ..request(group, ScrubStep::Digest, index) };
             let answer = self.peers.ask(map, &replica.node, request).await;
@@ -94,6 +94,6 @@ impl Comparer {
             answer.err().map(|reason| format!("{node}: {reason}"))
         });
         let failures: Vec<String> = join_all(asked).await.into_iter().flatten().collect();
-        check_support(sources.len() - failures.len(), map.shards.copies(group).len(), &failures)
+        check_support(sources.len() - failures.len(), map.shards.replicas_of(group).len(), &failures)
     }
 }

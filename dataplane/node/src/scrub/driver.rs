@@ -289,13 +289,15 @@ impl Scrubber {
                 let ours = shards.filter(|shard| matches!(&shard.replicas[..], [first, ..] if first.node == *own));
                 let Some(shard) = ours.map(|shard| shard.id).filter(|id| id.0 >= from).min() else { return Ok(None) };
                 // A node that has just started would skip all of its shards.
-                while !self.replicas.is_voting(GroupId::shard(shard)) && self.replicas.has_copy(GroupId::shard(shard)) {
+                while !self.replicas.is_voting(GroupId::shard(shard))
+                    && self.replicas.has_replica(GroupId::shard(shard))
+                {
                     self.replicas.ticker().tick(SCRUB_POLL_MS).await;
                 }
                 if let Err(error) = self.replicas.scrub_columns(map, shard, self.clock.wall_ms()).await {
                     tracing::info!(%shard, "the scrub skips the columns of this shard until its next pass: {error}");
                 }
-                if map.shards.copies(GroupId::shard(shard)).len() > 1
+                if map.shards.replicas_of(GroupId::shard(shard)).len() > 1
                     && !planted::on(Bug::ScrubWithoutComparison)
                     && let Err(reason) = self.comparer.compare(map, shard).await
                 {
@@ -359,7 +361,12 @@ impl Scrubber {
         }
         let own = self.replicas.own();
         let others = |group: GroupId| -> Vec<NodeName> {
-            map.shards.copies(group).iter().map(|replica| replica.node.clone()).filter(|node| node != own).collect()
+            map.shards
+                .replicas_of(group)
+                .iter()
+                .map(|replica| replica.node.clone())
+                .filter(|node| node != own)
+                .collect()
         };
         if is_whole {
             // This is cheap, and usually finds an obstacle before the peers have read anything.
@@ -408,7 +415,7 @@ impl Scrubber {
     /// Checks that a group can do without the replica here, because `sources` have everything that it has committed.
     async fn check_peers(&self, map: &ClusterMap, group: GroupId, sources: &[NodeName]) -> Result<(), String> {
         let check = async {
-            check_size(map.shards.copies(group).len())?;
+            check_size(map.shards.replicas_of(group).len())?;
             let index = self.replicas.settled_commit_index(map, group)?;
             self.comparer.check_vouched(map, group, sources, index).await
         };

@@ -53,7 +53,7 @@ impl ReplicaRestorer {
     }
 
     async fn discard(&self, map: &ClusterMap, group: GroupId) -> Result<(), String> {
-        check_size(map.shards.copies(group).len())?;
+        check_size(map.shards.replicas_of(group).len())?;
         let answers = self.comparer.digests(map, group, Urgency::Urgent).await?;
         let sources = sources(self.replicas.own(), &answers)?;
         let index = self.replicas.settled_commit_index(map, group)?;

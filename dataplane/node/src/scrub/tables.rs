@@ -2,7 +2,7 @@
 
 use super::pace::{Pace, Throttle};
 use crate::limits::SCRUB_STEP_MS_MAX;
-use crate::machine::CLOCK_PARTITION;
+use crate::machine::ORACLE_PARTITION;
 use phoenixmldb_engine::{Engine, TableError};
 use phoenixmldb_raft::blocking;
 use phoenixmldb_runtime::threads::{as_background, run_in_background, spawn_dedicated};
@@ -67,7 +67,7 @@ pub(super) async fn confirm_damage(engine: &Arc<dyn Engine>, throttle: &Throttle
 /// Those of the groups that cannot read their keys in these families.
 pub(super) fn unreadable(engine: &dyn Engine, families: &[Cf], groups: Vec<GroupId>) -> BTreeSet<GroupId> {
     let is_unreadable = |group: &GroupId| {
-        let keys = keyspace::shard_range(group.as_shard().unwrap_or(CLOCK_PARTITION));
+        let keys = keyspace::shard_range(group.as_shard().unwrap_or(ORACLE_PARTITION));
         families.iter().any(|family| !engine.is_readable(*family, keys.clone()))
     };
     run_in_background(|| groups.into_iter().filter(is_unreadable).collect())

@@ -143,11 +143,11 @@ impl Replicas {
         group: &RaftGroup,
         timestamps: &Timestamps,
     ) -> Result<Timestamp, TransportError> {
-        timestamps.next().await.map_err(|reason| self.clock_error(group, reason))
+        timestamps.next().await.map_err(|reason| self.oracle_error(group, reason))
     }
 
-    pub(crate) fn clock_error(&self, group: &RaftGroup, reason: String) -> TransportError {
-        // The shard and the clock group may have lost the same nodes. A writer has to know that the shard has no quorum.
+    pub(crate) fn oracle_error(&self, group: &RaftGroup, reason: String) -> TransportError {
+        // The shard and the oracle may have lost the same nodes. A writer has to know that the shard has no quorum.
         if group.is_cut_off() { self.group_error(group, &GroupError::NoQuorum) } else { TransportError::Clock(reason) }
     }
 

@@ -3,11 +3,11 @@
 //! `rpc/shard.rs` is the other end. The coordinator decides which replica is called, and how often.
 
 pub(crate) mod calls;
-mod clock_group;
 mod forward;
 pub(crate) mod fragment_wire;
 pub(crate) mod messages;
 pub(crate) mod multiplex;
+mod oracle_group;
 mod peers;
 pub(crate) mod rounds;
 mod scrub;
@@ -16,8 +16,8 @@ mod stream;
 mod stream_test;
 mod wire;
 
-pub use clock_group::ClockGroup;
 pub(crate) use forward::{ForwardFailure, Forwarder};
+pub use oracle_group::OracleGroup;
 pub use peers::Peers;
 pub(crate) use scrub::ScrubPeers;
 pub(crate) use wire::{error_to_wire, failure_to_wire};

@@ -247,7 +247,7 @@ impl StreamedCall {
     pub(super) async fn reply(&mut self) -> Result<Option<Reply>, Status> {
         while !self.has_ended {
             let frame = self.pieces.recv().await.ok_or_else(|| Status::unknown("the connection was closed"))?;
-            // The copy is on the account of the request, and does not keep the buffer of the stream alive.
+            // The replica is on the account of the request, and does not keep the buffer of the stream alive.
             self.incomplete.extend_from_slice(&frame.piece);
             if frame.ends_reply {
                 self.has_ended = frame.ends_call;

@@ -28,9 +28,9 @@ pub enum Event {
     Prepared(ShardId),
     /// The shard has refused to prepare, or has found that something that was read has changed.
     Refused(ShardId, Refusal),
-    /// A shard or the clock group did not answer. The text says which, and why.
+    /// A shard or the oracle did not answer. The text says which, and why.
     Unreachable(String),
-    /// The clock group has given out this timestamp.
+    /// The oracle has given out this timestamp.
     Timestamp(Timestamp),
     /// Nothing that was read on the shard has changed.
     Refreshed(ShardId),
@@ -47,7 +47,7 @@ pub enum Event {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Action {
     Prepare(ShardId),
-    /// Ask the clock group for a commit timestamp.
+    /// Ask the oracle for a commit timestamp.
     TakeTimestamp,
     /// Check that what was read on the shard is the same at this timestamp.
     Refresh(ShardId, Timestamp),
@@ -71,7 +71,7 @@ pub enum Verdict {
     Refused(Refusal),
     /// Aborted, because the commit took too long.
     Expired,
-    /// Aborted, because a shard or the clock group did not answer.
+    /// Aborted, because a shard or the oracle did not answer.
     Unreachable(String),
     /// The anchor did not answer `Decide`. The record says whether the transaction has committed.
     Unknown,

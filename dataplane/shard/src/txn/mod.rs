@@ -5,7 +5,7 @@
 //!
 //! 1. **Prepare** (Percolator: prewrite). Every shard with writes checks for conflicts, locks the documents, and stores
 //!    their new versions out of sight.
-//! 2. **Take a commit timestamp** from the clock group, after all locks are replicated.
+//! 2. **Take a commit timestamp** from the oracle, after all locks are replicated.
 //! 3. **Refresh**, for a serializable transaction only. Every shard checks that what the transaction has read is still the
 //!    same at the commit timestamp.
 //! 4. **Decide** (Percolator: commit the primary). The transaction record becomes committed. This is the commit point, and

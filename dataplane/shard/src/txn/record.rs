@@ -131,7 +131,7 @@ impl ParticipantState {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RecordChange {
     Commit(Timestamp),
-    /// `now` is a timestamp of the clock group. After the deadline it entitles anybody to abort.
+    /// `now` is a timestamp of the oracle. After the deadline it entitles anybody to abort.
     Abort {
         now: Timestamp,
     },

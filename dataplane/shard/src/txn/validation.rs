@@ -104,7 +104,7 @@ pub fn conflict_with(container: ContainerId, name: DocumentName, record: &Record
 
 /// Why the changes cannot become visible at `commit_ts`: a document has a version at or above it, or would get two.
 ///
-/// This cannot happen to a transaction whose start timestamp is from the clock group. But another node has sent the
+/// This cannot happen to a transaction whose start timestamp is from the oracle. But another node has sent the
 /// timestamps, and a log entry that cannot be applied would stop every replica, again after each restart.
 pub(crate) fn check_publish(
     overlay: &Overlay<'_>,

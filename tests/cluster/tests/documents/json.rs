@@ -68,7 +68,7 @@ pub(super) async fn json_is_queried_like_xml_and_returned_as_json(servers: &Serv
         assert!(error.to_string().contains("with the duplicate key \"name\""), "{update}: {error}");
     }
 
-    // A copy keeps the duplicate keys with which its source was stored, but gains none.
+    // A replica keeps the duplicate keys with which its source was stored, but gains none.
     client.put_document("users", "twice", r#"{"a":1,"a":2}"#).await.unwrap();
     let copy = |member: &str| {
         format!(

@@ -88,7 +88,7 @@ impl Clients {
         Ok(())
     }
 
-    /// The current time of the clock group.
+    /// The current time of the oracle.
     async fn now(&self, deadline: Instant) -> Result<Timestamp, Broken> {
         loop {
             let unsettled = |how: &str| ("recovery", how.to_owned());
@@ -101,7 +101,7 @@ impl Clients {
         }
     }
 
-    /// Checks in the copies' data that every transaction happened on all of its shards or on none.
+    /// Checks in the replicas' data that every transaction happened on all of its shards or on none.
     fn check_atomicity(&self) -> Result<(), Broken> {
         let broken = |how: String| ("atomic", how);
         let map = self.world.map();

@@ -232,7 +232,7 @@ impl Clients {
     }
 }
 
-/// Compares the directories of all shards with the documents of all shards, on one copy of each shard.
+/// Compares the directories of all shards with the documents of all shards, on one replica of each shard.
 fn compare_directories(world: &World) -> Result<(), String> {
     let map = world.map();
     assert!(

@@ -8,7 +8,7 @@ mod advice;
 mod ledger;
 
 use crate::history::History;
-use crate::invariants::{Broken, copies};
+use crate::invariants::{Broken, replicas};
 use crate::panics;
 use crate::run::in_simulated_time;
 use crate::world::{ClusterConfig, World};
@@ -141,12 +141,12 @@ impl Disasters {
         self.report.lost_writes += self.ledger.check().await?;
         self.ledger.rewrite_all().await.map_err(|how| ("recovery", how))?;
 
-        self.check_copies().await?;
+        self.check_replicas().await?;
         crate::monitor::check_postings(&world).map_err(|how| ("postings", how))
     }
 
     /// The balancer may begin to move replicas at any time.
-    async fn check_copies(&self) -> Result<(), Broken> {
+    async fn check_replicas(&self) -> Result<(), Broken> {
         let world = &self.world;
         loop {
             let placed = world.map().shards.clone();
@@ -159,7 +159,7 @@ impl Disasters {
             tokio::select! {
             biased;
             () = moved => {}
-            checked = copies::check(world) => if !is_moving() { return checked.map_err(|how| ("copies", how)); }
+            checked = replicas::check(world) => if !is_moving() { return checked.map_err(|how| ("copies", how)); }
             }
             advice::follow(world).await.map_err(|how| ("advice", how))?;
         }

@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
-/// All timestamps that the clock group has given out.
+/// All timestamps that the oracle has given out.
 #[derive(Default)]
 pub struct Grants(Mutex<Granted>);
 

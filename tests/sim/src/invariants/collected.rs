@@ -10,7 +10,7 @@ use tokio::time::Instant;
 /// Longest wait, in milliseconds: the history that is kept, and a few passes of the garbage collection.
 const COLLECTED_MS: u64 = 30_000;
 
-/// Waits until no copy has old versions left. Error: one still has some.
+/// Waits until no replica has old versions left. Error: one still has some.
 pub async fn check(world: &World) -> Result<(), String> {
     let deadline = Instant::now() + Duration::from_millis(COLLECTED_MS);
     for shard in &world.map().shards.shards {

@@ -31,9 +31,9 @@ mod tests {
     #[test]
     fn two_leaders_of_one_term_are_found() {
         let mut leaders = Leaders::default();
-        leaders.record(GroupId::CLOCK, 2, 1).unwrap();
-        leaders.record(GroupId::CLOCK, 3, 2).unwrap();
+        leaders.record(GroupId::ORACLE, 2, 1).unwrap();
+        leaders.record(GroupId::ORACLE, 3, 2).unwrap();
         leaders.record(GroupId::CONTROL, 2, 2).unwrap();
-        assert!(leaders.record(GroupId::CLOCK, 2, 2).is_err());
+        assert!(leaders.record(GroupId::ORACLE, 2, 2).is_err());
     }
 }

@@ -142,7 +142,7 @@ impl Logs {
         }
     }
 
-    /// A node has deleted its copy with the log. It still has to keep its votes.
+    /// A node has deleted its replica with the log. It still has to keep its votes.
     pub fn forgotten(&mut self, group: GroupId, node: u64) {
         let own = self.own.entry((group, node)).or_default();
         *own = ReplicaLog { kept_term: own.kept_term, went_back: own.went_back, ..ReplicaLog::default() };
@@ -153,7 +153,7 @@ impl Logs {
 mod tests {
     use super::*;
 
-    const GROUP: GroupId = GroupId::CLOCK;
+    const GROUP: GroupId = GroupId::ORACLE;
 
     fn entry(index: u64, term: u64, before: u64) -> Written {
         Written { index, term, content: index * 100 + term, before: Some(before) }

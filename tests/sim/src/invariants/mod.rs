@@ -3,7 +3,6 @@
 pub mod atomic;
 pub mod clock;
 pub mod collected;
-pub mod copies;
 pub mod counter;
 pub mod epochs;
 pub mod leader;
@@ -12,6 +11,7 @@ pub mod locks;
 pub mod log;
 pub mod postings;
 pub mod register;
+pub mod replicas;
 pub mod snapshot;
 pub mod splits;
 pub mod voters;

@@ -73,7 +73,7 @@ pub(super) async fn a_learner_votes_only_after_it_has_applied_the_log(world: Arc
         write(&world, &name, "<b/>").await;
     }
     let group = GroupId::shard(SHARD);
-    world.move_copies(group, world.nodes[..4].iter().map(|node| node.replica()).collect(), &mut || 0);
+    world.move_replicas(group, world.nodes[..4].iter().map(|node| node.replica()).collect(), &mut || 0);
     let learner = eventually(|| ready(world.running(3).unwrap().groups.get(group))).await;
     set_apply_delay(&learner, SLOW_ENTRY);
     let voters = [0, 1, 3].map(|at| world.nodes[at].peer());

@@ -1,7 +1,7 @@
 //! What an acknowledgment, a vote and a timestamp promise, and replicas that catch up. Shard 0 is on the nodes 1 to 3.
 
 use super::steps::{LIMIT, SHORT, coordinator, eventually, put, read, replica, store_on, timestamp, write};
-use crate::invariants::copies;
+use crate::invariants::replicas;
 use crate::world::{CONTAINER, World};
 use futures::future::join_all;
 use phoenixmldb_coordinator::PutRequest;
@@ -74,7 +74,7 @@ async fn write_without_node3(world: &World, writes: u64) {
 pub(super) async fn a_replica_that_applies_a_backlog_equals_the_others(world: Arc<World>) {
     write_without_node3(&world, 10).await;
     world.boot(2).await;
-    copies::check(&world).await.unwrap();
+    replicas::check(&world).await.unwrap();
 }
 
 pub(super) async fn a_replica_that_installs_a_snapshot_equals_the_others(world: Arc<World>) {
@@ -85,7 +85,7 @@ pub(super) async fn a_replica_that_installs_a_snapshot_equals_the_others(world: 
     // The replica cannot be read while it installs the snapshot.
     let committed = replica(&world, 1, SHARD).status().committed;
     status_when(&world, 3, |status| status.applied >= committed).await;
-    copies::check(&world).await.unwrap();
+    replicas::check(&world).await.unwrap();
 }
 
 pub(super) async fn a_replica_with_an_older_disk_equals_the_others(world: Arc<World>) {
@@ -93,7 +93,7 @@ pub(super) async fn a_replica_with_an_older_disk_equals_the_others(world: Arc<Wo
     let older = world.nodes[2].copy_disks();
     store_on(&world, SHARD).await;
     assert!(world.restore_older_disks(2, &older).await);
-    copies::check(&world).await.unwrap();
+    replicas::check(&world).await.unwrap();
 }
 
 pub(super) async fn a_repeated_write_is_applied_once(world: Arc<World>) {

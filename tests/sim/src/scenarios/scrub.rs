@@ -1,7 +1,7 @@
 //! Damage that no reader meets. Every node has a replica of every shard.
 
 use super::steps::{LIMIT, coordinator, eventually, put, text};
-use crate::invariants::copies;
+use crate::invariants::replicas;
 use crate::world::{CONTAINER, ClusterConfig, World};
 use phoenixmldb_node::ScrubReport;
 use phoenixmldb_store::{Batch, Cf, keyspace};
@@ -31,7 +31,7 @@ pub(super) async fn a_replica_that_differs_is_rebuilt(world: Arc<World>) {
     world.running(2).unwrap().replicas.kv().write(stray).unwrap();
     let report = until_reported(&world, 2, |report| report.repaired.is_some()).await;
     assert_eq!(report.repaired.as_deref(), Some("its replica differs from the majority in shard 0"));
-    eventually(|| async { copies::check(&world).await.ok() }).await;
+    eventually(|| async { replicas::check(&world).await.ok() }).await;
 }
 
 pub(super) async fn a_damaged_database_is_kept_until_a_majority_is_intact(world: Arc<World>) {
@@ -46,5 +46,5 @@ pub(super) async fn a_damaged_database_is_kept_until_a_majority_is_intact(world:
     world.boot(1).await;
     until_reported(&world, 2, |report| report.replacements == 1).await;
     assert!(!has_damaged_file.load(Ordering::Relaxed));
-    eventually(|| async { copies::check(&world).await.ok() }).await;
+    eventually(|| async { replicas::check(&world).await.ok() }).await;
 }

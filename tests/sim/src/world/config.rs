@@ -26,7 +26,7 @@ pub(crate) const LISTS_CONTAINER: &str = "lists";
 pub struct ClusterConfig {
     pub nodes: u64,
     pub shards: u32,
-    /// Copies of each shard, and members of the clock group.
+    /// Replicas of each shard, and members of the oracle.
     pub copies: usize,
     /// Applied entries between two snapshots of a group.
     pub snapshot_threshold: u64,

@@ -10,7 +10,7 @@
 use super::{Node, World};
 use futures::future::join_all;
 use phoenixmldb_controller::machine::ControlMachine;
-use phoenixmldb_node::machine::CLOCK_PARTITION;
+use phoenixmldb_node::machine::ORACLE_PARTITION;
 use phoenixmldb_raft::testing::{SimImage, Weather};
 use phoenixmldb_raft::{GroupStatus, ReplicatedState, position_index};
 use phoenixmldb_state::{Balancing, ClusterState};
@@ -56,7 +56,7 @@ impl Node {
             let (mut kept, _) = ControlMachine::open(self.controller.clone()).expect("the file is written whole");
             return kept.position().ok().flatten().map_or(0, |position| position_index(&position).unwrap_or(0));
         }
-        let key = keyspace::meta(group.as_shard().unwrap_or(CLOCK_PARTITION), MetaTag::Position);
+        let key = keyspace::meta(group.as_shard().unwrap_or(ORACLE_PARTITION), MetaTag::Position);
         let datadb = self.datadb.lock().clone();
         let position = datadb.snapshot().get(Cf::Meta, &key).ok().flatten();
         position.map_or(0, |position| position_index(&position).unwrap_or(0))
@@ -116,7 +116,7 @@ impl World {
         }
     }
 
-    /// Whether a copy that has no vote any more is still open, and may believe that it has one.
+    /// Whether a replica that has no vote any more is still open, and may believe that it has one.
     fn has_former_voter(&self, group: GroupId, leader: &GroupStatus) -> bool {
         let is_open = |at: usize| self.running(at).is_some_and(|running| running.groups.get(group).is_some());
         group != GroupId::CONTROL
@@ -148,7 +148,7 @@ impl World {
         let led = self.groups().into_iter().map(|group| Some((group, self.leader_of(group)?.status())));
         let Some(had) = led.collect::<Option<Vec<(GroupId, GroupStatus)>>>() else { return false };
         self.crash(at).await;
-        // A group of two cannot elect a leader without this node, and both of its copies have every committed entry.
+        // A group of two cannot elect a leader without this node, and both of its replicas have every committed entry.
         let others = had.iter().filter(|(_, status)| status.voters.contains_key(&node.id) && status.voters.len() > 2);
         let without = join_all(others.map(|(group, _)| self.wait_until_replicated(*group, node.id)));
         if timeout(limit, without).await.is_err() || !self.is_settled() {
@@ -175,9 +175,9 @@ impl World {
         true
     }
 
-    /// Whether a node should have a copy of a group, and its copy ends before `index`.
+    /// Whether a node should have a replica of a group, and its replica ends before `index`.
     fn lacks(&self, at: usize, group: GroupId, index: u64) -> bool {
-        let wanted = self.map().shards.copies(group).contains(&self.nodes[at].replica());
+        let wanted = self.map().shards.replicas_of(group).contains(&self.nodes[at].replica());
         let applied = self.running(at).and_then(|running| Some(running.groups.get(group)?.status().applied));
         // Without the node's process there is nothing to wait for.
         wanted && self.is_up(at) && applied.is_none_or(|applied| applied < index)

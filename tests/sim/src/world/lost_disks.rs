@@ -58,7 +58,7 @@ impl World {
             && !self.lost().any(is_known)
     }
 
-    /// Whether no data is lost with this disk. Every group needs two more copies, and copies that were on another lost disk have
+    /// Whether no data is lost with this disk. Every group needs two more replicas, and replicas that were on another lost disk have
     /// to be made again first.
     fn bears_loss_of(&self, at: usize) -> bool {
         let map = self.map();

@@ -49,7 +49,7 @@ impl World {
         }
         if let Some(before) = &*agreed {
             let has_left = |group: GroupId, replica: &Replica| {
-                let kept = map.shards.copies(group);
+                let kept = map.shards.replicas_of(group);
                 !kept.is_empty() && kept.iter().all(|kept| kept.raft_id != replica.raft_id)
             };
             let left =
@@ -62,9 +62,9 @@ impl World {
         *agreed = Some(Arc::new(map));
     }
 
-    /// Without a control plane: moves the copies of a group under a new epoch. Each node learns of it after its own
+    /// Without a control plane: moves the replicas of a group under a new epoch. Each node learns of it after its own
     /// delay.
-    pub fn move_copies(self: &Arc<Self>, group: GroupId, replicas: Vec<Replica>, delay_ms: &mut impl FnMut() -> u64) {
+    pub fn move_replicas(self: &Arc<Self>, group: GroupId, replicas: Vec<Replica>, delay_ms: &mut impl FnMut() -> u64) {
         let mut map = ClusterMap::clone(&self.map());
         map.version += 1;
         map.shards.place(group, replicas);

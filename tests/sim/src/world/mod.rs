@@ -189,7 +189,7 @@ impl Node {
         Peer { raft_id: self.id, name: self.name.to_string(), address: format!("{}:5433", self.name) }
     }
 
-    /// The node as the holder of a copy.
+    /// The node as the holder of a replica.
     #[must_use]
     pub fn replica(&self) -> Replica {
         Replica { node: self.name.clone(), raft_id: RaftId(self.id) }
@@ -383,7 +383,7 @@ impl World {
         led.max_by_key(|(term, _)| *term).map(|(_, running)| running)
     }
 
-    /// The leader's copy of a group.
+    /// The leader's replica of a group.
     #[must_use]
     pub fn leader_of(&self, group: GroupId) -> Option<RaftGroup> {
         self.leading(group)?.groups.get(group)

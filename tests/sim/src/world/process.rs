@@ -110,7 +110,7 @@ impl World {
             }
         }
         let map = control.as_ref().map_or_else(|| node.map.subscribe(), |control| control.link.map());
-        groups.serve_clock(cluster_clock.clone());
+        groups.serve_oracle(cluster_clock.clone());
         let mut tasks = vec![
             tokio::spawn(follow_settings(Arc::downgrade(&groups), map.clone())),
             tokio::spawn(groups.compare_clocks(cluster_clock.clone(), map.clone())),

@@ -18,7 +18,7 @@ const BYSTANDER: usize = 4;
 
 async fn oracle_leader(world: &World) -> usize {
     eventually(|| async {
-        let leader = world.leading(GroupId::CLOCK)?;
+        let leader = world.leading(GroupId::ORACLE)?;
         (0..world.nodes.len()).find(|at| world.running(*at).is_some_and(|running| Arc::ptr_eq(&running, &leader)))
     })
     .await
@@ -74,7 +74,7 @@ fn a_leader_that_started_with_a_wrong_clock_keeps_the_time() {
         eventually(|| async {
             let is_leader = oracle_leader(&world).await == wrong;
             if !is_leader {
-                drop(world.leader_of(GroupId::CLOCK)?.transfer_leader(world.nodes[wrong].id).await);
+                drop(world.leader_of(GroupId::ORACLE)?.transfer_leader(world.nodes[wrong].id).await);
             }
             is_leader.then_some(())
         })

@@ -41,7 +41,7 @@ async fn longest_write(world: &World, name: &str) -> Duration {
 fn a_shard_whose_leader_cannot_reach_the_oracles_leader_takes_writes() {
     with_cluster(|world| async move {
         let name = settle(&world).await;
-        let oracle = leader(&world, GroupId::CLOCK).unwrap();
+        let oracle = leader(&world, GroupId::ORACLE).unwrap();
         world.network.cut(1, oracle);
         world.network.cut(oracle, 1);
         let longest = longest_write(&world, &name).await;
@@ -111,10 +111,10 @@ fn a_leader_that_accepts_no_connections_hands_over() {
 fn a_node_finds_the_oracles_next_leader_while_the_last_one_is_silent() {
     with_cluster(|world| async move {
         let name = settle(&world).await;
-        let silent = leader(&world, GroupId::CLOCK).unwrap();
+        let silent = leader(&world, GroupId::ORACLE).unwrap();
         world.network.isolate(&[silent]);
         let elected = async {
-            while leader(&world, GroupId::CLOCK) == Some(silent) {
+            while leader(&world, GroupId::ORACLE) == Some(silent) {
                 sleep(Duration::from_millis(1)).await;
             }
             Instant::now()

@@ -53,7 +53,7 @@ use phoenixmldb_sim::{ClusterConfig, in_simulated_time};
 use std::future::Future;
 use std::sync::Arc;
 
-/// Runs a test on a cluster of five nodes without faults. Shard n has its copies on the nodes n + 1 to n + 3.
+/// Runs a test on a cluster of five nodes without faults. Shard n has its replicas on the nodes n + 1 to n + 3.
 fn with_cluster<Fut: Future<Output = ()>>(test: impl FnOnce(Arc<World>) -> Fut) {
     in_simulated_time(1, async {
         let cluster = ClusterConfig { nodes: 5, ..ClusterConfig::default() };

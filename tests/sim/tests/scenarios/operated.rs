@@ -5,7 +5,7 @@ use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView};
 use phoenixmldb_proto::states::NodeStatus;
 use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_sim::history::History;
-use phoenixmldb_sim::invariants::copies;
+use phoenixmldb_sim::invariants::replicas;
 use phoenixmldb_sim::monitor::monitor;
 use phoenixmldb_sim::world::{CONTAINER, World};
 use phoenixmldb_sim::{ClusterConfig, in_simulated_time};
@@ -139,7 +139,7 @@ impl Cluster {
         let is_settled = |seen: &ClusterSnapshot| healthy(seen) && balanced(seen) && seen.operations.is_empty();
         let seen = self.until("the cluster has settled", is_settled).await;
         self.check().await;
-        eventually(|| async { copies::check(&self.world).await.ok() }).await;
+        eventually(|| async { replicas::check(&self.world).await.ok() }).await;
         seen
     }
 

@@ -82,7 +82,7 @@ fn leaders_follow_their_zone_and_return_to_it_after_a_failure() {
             cluster.world.operator.change_settings(&ChangeSettingsRequest { changes }).await
         };
         let until_led_by = async |node: &str| {
-            let oracle = || Some(cluster.world.leader_of(GroupId::CLOCK)?.leader()?.name);
+            let oracle = || Some(cluster.world.leader_of(GroupId::ORACLE)?.leader()?.name);
             cluster
                 .until("it leads everything", |seen| {
                     seen.shards.iter().all(|shard| shard.leader == node) && oracle().as_deref() == Some(node)

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 const INDEX: &str = "value-unique";
 
 impl Container {
-    /// Deletes the duplicates that copies have made, creates the index, and competes for ids.
+    /// Deletes the duplicates that replicas have made, creates the index, and competes for ids.
     pub(super) async fn write_under_unique_index(&mut self) {
         let container = self.definition.name;
         let mut ids = BTreeSet::new();

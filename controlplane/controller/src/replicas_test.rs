@@ -1,4 +1,4 @@
-//! Groups get the copies that they lack, and lose those that they do not need.
+//! Groups get the replicas that they lack, and lose those that they do not need.
 
 use super::*;
 use crate::fixture::{current_heartbeat, join, name};
@@ -21,8 +21,8 @@ fn cluster() -> ClusterState {
     let cluster_id = ClusterId::parse("c").unwrap();
     apply(&mut state, &Command::Form { cluster_id, incarnation: "life".into(), settings, now_ms: 1 });
     join(&mut state, 1, true);
-    let copy = Replica { node: name(1), raft_id: RaftId(1) };
-    let placed = Command::Place { shards: vec![vec![copy.clone()]; 4], clock: vec![copy], now_ms: 1 };
+    let replica = Replica { node: name(1), raft_id: RaftId(1) };
+    let placed = Command::Place { shards: vec![vec![replica.clone()]; 4], clock: vec![replica], now_ms: 1 };
     apply(&mut state, &placed);
     state
 }
@@ -34,14 +34,14 @@ fn sent(nodes: u64, voters: &[u64]) -> Heartbeats {
         let role = "leader".to_owned();
         (group, GroupReport { group, term: 1, role, voters: voters.to_vec(), ..GroupReport::default() })
     };
-    let groups = (16..20).chain([GroupId::CLOCK.0]).map(report).collect();
+    let groups = (16..20).chain([GroupId::ORACLE.0]).map(report).collect();
     let epoch = Epoch(u64::MAX);
     heartbeats.record(name(1), Heartbeat { at: NOW, groups, epoch, ..current_heartbeat() });
     (2..=nodes).for_each(|n| heartbeats.record(name(n), Heartbeat { at: NOW, epoch, ..current_heartbeat() }));
     heartbeats
 }
 
-/// Five nodes, and three copies of each group on the first three.
+/// Five nodes, and three replicas of each group on the first three.
 fn grown() -> ClusterState {
     let mut state = cluster();
     (2..=3).for_each(|n| join(&mut state, n, false));
@@ -63,7 +63,7 @@ fn without(lost: &[u64], voters: &[u64]) -> (Heartbeats, Duration) {
 }
 
 #[test]
-fn a_new_node_gets_copies_until_all_of_them_vote() {
+fn a_new_node_gets_replicas_until_all_of_them_vote() {
     let mut state = cluster();
     assert_eq!(steps(&state, &sent(1, &[1]), NOW, 5), Steps::default(), "there is no other node");
     join(&mut state, 2, false);
@@ -80,7 +80,7 @@ fn a_new_node_gets_copies_until_all_of_them_vote() {
     assert_eq!(steps(&state, &unaware, NOW, 5), Steps::default(), "the third has an old map");
     let next = steps(&state, &sent(3, &[1]), NOW, 5);
     assert_eq!((next.changes.len(), next.command), (5, None), "four shards and the clock");
-    assert_eq!((next.changes[0].voters.len(), &next.changes[0].old_copy), (3, &None));
+    assert_eq!((next.changes[0].voters.len(), &next.changes[0].old_replica), (3, &None));
     assert_eq!(steps(&state, &sent(3, &[1, 2, 3]), NOW, 5), Steps::default(), "all of them vote");
 }
 
@@ -95,7 +95,7 @@ fn an_unfinished_change_of_members_is_requested_again() {
     heartbeats.record(name(1), leader);
     let left = steps(&state, &heartbeats, NOW, 5).changes;
     assert_eq!(
-        left.iter().map(|change| (change.group.0, change.old_copy.is_some())).collect::<Vec<_>>(),
+        left.iter().map(|change| (change.group.0, change.old_replica.is_some())).collect::<Vec<_>>(),
         [(17, false)]
     );
 }
@@ -104,7 +104,7 @@ fn an_unfinished_change_of_members_is_requested_again() {
 fn agree(heartbeats: &mut Heartbeats, state: &ClusterState) {
     let mut leader = heartbeats.get(&name(1)).unwrap().clone();
     for (group, _) in state.shards.groups() {
-        let voters = state.voters(group).map(|copy| copy.raft_id.0).collect();
+        let voters = state.voters(group).map(|replica| replica.raft_id.0).collect();
         leader.groups.entry(group.0).and_modify(|report| report.voters = voters);
     }
     heartbeats.record(name(1), leader);
@@ -122,7 +122,7 @@ fn nothing_is_begun_while_a_group_has_no_leader() {
 }
 
 #[test]
-fn the_copies_of_a_lost_node_are_replaced() {
+fn the_replicas_of_a_lost_node_are_replaced() {
     let mut state = grown();
     let (mut heartbeats, later) = without(&[3], &[1, 2, 3]);
     let just_before = later - Duration::from_secs(1);
@@ -135,20 +135,20 @@ fn the_copies_of_a_lost_node_are_replaced() {
 
     let next = steps(&state, &heartbeats, later, 5);
     assert_eq!((next.changes.len(), next.command), (5, None));
-    assert!(next.changes.iter().all(|change| change.old_copy.is_none()), "the old copy still votes");
+    assert!(next.changes.iter().all(|change| change.old_replica.is_none()), "the old copy still votes");
     agree(&mut heartbeats, &state);
     for change in steps(&state, &heartbeats, later, 5).changes {
-        assert_eq!((change.voters.len(), change.old_copy.clone().unwrap().node), (3, name(3)));
-        assert!(change.voters.iter().all(|copy| copy.node != name(3)));
-        apply(&mut state, &Command::EndMove { group: change.group, from: change.old_copy.unwrap(), now_ms: 6 });
+        assert_eq!((change.voters.len(), change.old_replica.clone().unwrap().node), (3, name(3)));
+        assert!(change.voters.iter().all(|replica| replica.node != name(3)));
+        apply(&mut state, &Command::EndMove { group: change.group, from: change.old_replica.unwrap(), now_ms: 6 });
     }
-    assert!(!state.holds_copies(&name(3)) && state.copies_on(&name(4)) + state.copies_on(&name(5)) == 5);
+    assert!(!state.holds_replicas(&name(3)) && state.replicas_on(&name(4)) + state.replicas_on(&name(5)) == 5);
 
     assert_eq!(steps(&state, &heartbeats, later, 7), Steps::default());
 }
 
 #[test]
-fn a_node_is_removed_once_its_copies_have_moved() {
+fn a_node_is_removed_once_its_replicas_have_moved() {
     let mut state = grown();
     apply(&mut state, &Command::SetDraining { node: name(3), draining: true, now_ms: 5 });
     let heartbeats = sent(5, &[1, 2, 3]);
@@ -163,7 +163,7 @@ fn a_node_is_removed_once_its_copies_have_moved() {
 }
 
 #[test]
-fn nodes_without_shards_have_no_copy_of_the_clock() {
+fn nodes_without_shards_have_no_replica_of_the_oracle() {
     let mut state = grown();
     assert_eq!(steps(&state, &sent(5, &[1, 2, 3]), NOW, 5), Steps::default());
     let five: Vec<Replica> = [4, 1, 5, 2, 3].map(|n| Replica { node: name(n), raft_id: RaftId(n) }).to_vec();
@@ -172,17 +172,21 @@ fn nodes_without_shards_have_no_copy_of_the_clock() {
     while let Some(command) = steps(&state, &sent(5, &[1, 2, 3, 4, 5]), NOW, 5).command {
         apply(&mut state, &command);
         for (group, one) in state.moves.clone() {
-            assert_eq!((group, one.to), (GroupId::CLOCK, None));
+            assert_eq!((group, one.to), (GroupId::ORACLE, None));
             apply(&mut state, &Command::EndMove { group, from: one.from, now_ms: 6 });
             left.push(state.shards.clock.len());
         }
     }
     assert_eq!(left, [4, 3], "four votes bear no more than three");
-    assert!((1..=3).all(|n| state.shards.clock.iter().any(|copy| copy.node == name(n))), "{:?}", state.shards.clock);
+    assert!(
+        (1..=3).all(|n| state.shards.clock.iter().any(|replica| replica.node == name(n))),
+        "{:?}",
+        state.shards.clock
+    );
 }
 
 #[test]
-fn a_new_disk_takes_over_every_copy_of_the_lost_one() {
+fn a_new_disk_takes_over_every_replica_of_the_lost_one() {
     let mut state = cluster();
     (2..=3).for_each(|n| join(&mut state, n, false));
     let begun = steps(&state, &sent(3, &[1]), NOW, 5).command.unwrap();
@@ -190,7 +194,7 @@ fn a_new_disk_takes_over_every_copy_of_the_lost_one() {
     let former = NodeName::parse("node3-old").unwrap();
     apply(&mut state, &Command::ReplaceDisk { node: name(3), former: former.clone(), now_ms: 6 });
     let waits = steps(&state, &sent(2, &[1, 2, 3]), NOW, 7);
-    assert_eq!(waits.command, None, "the clock group would have two copies, and bear no loss");
+    assert_eq!(waits.command, None, "the timestamp oracle would have two copies, and bear no loss");
     let node = MapNode { raft_id: RaftId(9), ..state.nodes[&former].node.clone() };
     let node = MapNode { name: name(3), ..node };
     apply(&mut state, &Command::Register { node, version: String::new(), now_ms: 8 });
@@ -201,7 +205,7 @@ fn a_new_disk_takes_over_every_copy_of_the_lost_one() {
 }
 
 #[test]
-fn shards_lose_copies_when_they_are_to_have_fewer() {
+fn shards_lose_replicas_when_they_are_to_have_fewer() {
     let mut state = grown();
     let settings = Settings { replication_factor: 2, ..state.settings.clone() };
     apply(&mut state, &Command::SetSettings { settings, now_ms: 5 });
@@ -214,13 +218,13 @@ fn shards_lose_copies_when_they_are_to_have_fewer() {
     }
     assert!(state.shards.shards.iter().all(|shard| shard.replicas.len() == 2));
     let counts = [1, 2, 3].map(|n| {
-        state.shards.shards.iter().filter(|shard| shard.replicas.iter().any(|copy| copy.node == name(n))).count()
+        state.shards.shards.iter().filter(|shard| shard.replicas.iter().any(|replica| replica.node == name(n))).count()
     });
     assert!(counts.iter().all(|count| (2..=3).contains(count)), "as even as before: {counts:?}");
 }
 
 #[test]
-fn a_move_is_turned_back_when_the_new_copy_is_lost() {
+fn a_move_is_turned_back_when_the_new_replica_is_lost() {
     let mut state = grown();
     let (heartbeats, later) = without(&[3], &[1, 2, 3]);
     let begun = steps(&state, &heartbeats, later, 5).command.unwrap();
@@ -236,19 +240,19 @@ fn a_move_is_turned_back_when_the_new_copy_is_lost() {
 }
 
 #[test]
-fn a_node_in_maintenance_does_not_come_to_lead_when_copies_go() {
+fn a_node_in_maintenance_does_not_come_to_lead_when_replicas_go() {
     let mut state = grown();
     apply(&mut state, &Command::SetMaintenance { nodes: vec![name(2)], begins: true, now_ms: 6 });
-    // Two copies are enough from now on, and the one that led has just gone: that of node2 is the next one.
+    // Two replicas are enough from now on, and the one that led has just gone: that of node2 is the next one.
     let settings = Settings { replication_factor: 2, ..state.settings.clone() };
     apply(&mut state, &Command::SetSettings { settings, now_ms: 7 });
-    let copy = |n: u64| Replica { node: name(n), raft_id: RaftId(n) };
+    let replica = |n: u64| Replica { node: name(n), raft_id: RaftId(n) };
     let placed = &mut state.shards.shards;
-    placed.iter_mut().for_each(|shard| shard.replicas = vec![copy(1), copy(3)]);
-    placed[2].replicas = vec![copy(2), copy(3)];
+    placed.iter_mut().for_each(|shard| shard.replicas = vec![replica(1), replica(3)]);
+    placed[2].replicas = vec![replica(2), replica(3)];
     let shard = placed[2].id;
     let next = steps(&state, &sent(5, &[1, 2, 3]), NOW, 8).command;
-    let shards = vec![Arrangement { shard, replicas: vec![copy(3), copy(2)] }];
+    let shards = vec![Arrangement { shard, replicas: vec![replica(3), replica(2)] }];
     assert_eq!(next, Some(Command::Arrange { shards, clock: Vec::new(), now_ms: 8 }));
 }
 
@@ -265,8 +269,8 @@ fn repair_avoids_nodes_without_disk_space() {
     fill_disk(&mut heartbeats, 4);
     let begun = steps(&state, &heartbeats, now, 5).command.unwrap();
     apply(&mut state, &begun);
-    assert_eq!(state.copies_on(&name(4)), 0);
-    assert!(state.copies_on(&name(5)) >= 4);
+    assert_eq!(state.replicas_on(&name(4)), 0);
+    assert!(state.replicas_on(&name(5)) >= 4);
 
     fill_disk(&mut heartbeats, 5);
     let cancelled = steps(&state, &heartbeats, now, 5);

@@ -1,14 +1,14 @@
-//! All copies of a shard have the same content at the same log position.
+//! All replicas of a shard have the same content at the same log position.
 
 use crate::world::World;
 use phoenixmldb_types::{NodeName, Shard, ShardId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Longest wait until a copy has caught up in a cluster without faults, in milliseconds.
+/// Longest wait until a replica has caught up in a cluster without faults, in milliseconds.
 const CATCH_UP_MS: u64 = 30_000;
 
-/// Further attempts to hash all copies at one log position.
+/// Further attempts to hash all replicas at one log position.
 const ATTEMPTS: usize = 10;
 
 /// The content's hash at each log position, and the node that had it first.
@@ -16,7 +16,7 @@ const ATTEMPTS: usize = 10;
 pub struct Copies(BTreeMap<(ShardId, u64), (NodeName, u64)>);
 
 impl Copies {
-    /// Records the hash of a copy at a log position. Error: another copy had another hash there.
+    /// Records the hash of a replica at a log position. Error: another replica had another hash there.
     pub fn record(&mut self, shard: ShardId, index: u64, node: &NodeName, hash: u64) -> Result<(), String> {
         let (first, known) = self.0.entry((shard, index)).or_insert_with(|| (node.clone(), hash));
         if *known != hash {
@@ -26,7 +26,7 @@ impl Copies {
     }
 }
 
-/// Compares all copies of all shards. Nobody may write at the same time. Error: what differs.
+/// Compares all replicas of all shards. Nobody may write at the same time. Error: what differs.
 pub async fn check(world: &World) -> Result<(), String> {
     for shard in &world.map().shards.shards {
         // Background work may append to the log between two hashes.
@@ -71,12 +71,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn copies_that_differ_at_one_position_are_found() {
-        let mut copies = Copies::default();
+    fn replicas_that_differ_at_one_position_are_found() {
+        let mut replicas = Copies::default();
         let [a, b] = ["a", "b"].map(|name| NodeName::parse(name).unwrap());
-        copies.record(ShardId(1), 7, &a, 1).unwrap();
-        copies.record(ShardId(1), 8, &b, 2).unwrap();
-        copies.record(ShardId(1), 7, &b, 1).unwrap();
-        assert!(copies.record(ShardId(1), 8, &a, 3).is_err());
+        replicas.record(ShardId(1), 7, &a, 1).unwrap();
+        replicas.record(ShardId(1), 8, &b, 2).unwrap();
+        replicas.record(ShardId(1), 7, &b, 1).unwrap();
+        assert!(replicas.record(ShardId(1), 8, &a, 3).is_err());
     }
 }

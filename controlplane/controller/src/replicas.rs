@@ -1,14 +1,14 @@
-//! Decides which groups need other copies, until each has all of them on healthy nodes. Pure: replicated state and
+//! Decides which groups need other replicas, until each has all of them on healthy nodes. Pure: replicated state and
 //! heartbeats in, steps out. `mover.rs` carries them out.
 //!
 //! ```text
-//!  a data node joins ─────────────────► Arrange: the map has new copies ────┐   nodes open   the group's leader
-//!  a node is lost or being removed ───► BeginMoves: the map has new copies ─┴─► the copies ─► lets the new copies vote, and the
-//!                                       for the old ones                                      old ones no longer ─► EndMove ─► Forget
+//!  a data node joins ─────────────────► Arrange: the map has new replicas ────┐   nodes open      the group's leader
+//!  a node is lost or being removed ───► BeginMoves: the map has new replicas ─┴─► the replicas ─► lets the new replicas vote, and the
+//!                                       for the old ones                                          old ones no longer ─► EndMove ─► Forget
 //! ```
 //!
 //! Each call decides from scratch, so that it does not matter who led the control group before. A group loses an old
-//! copy only after it has agreed on members without it. When every group has all copies, `balancing.rs` may even out the
+//! replica only after it has agreed on members without it. When every group has all replicas, `balancing.rs` may even out the
 //! nodes.
 
 use crate::balancing::Balancer;
@@ -17,7 +17,7 @@ use crate::failed_moves::{FailedMove, FailedMoves, MoveFailure};
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::move_slots::MoveSlots;
 use phoenixmldb_placement::{
-    PlacementNode, Replacement, clock_size, grow, grow_clock, repair, shrink, shrink_clock, without_place,
+    PlacementNode, Replacement, grow, grow_oracle, oracle_size, repair, shrink, shrink_oracle, without_place,
 };
 use phoenixmldb_proto::internal::GroupReport;
 use phoenixmldb_state::{Arrangement, ClusterState, Command, Move, Relocation, other_leaders};
@@ -30,11 +30,11 @@ use std::time::Duration;
 pub(crate) struct Change {
     pub(crate) group: GroupId,
     pub(crate) leader: NodeName,
-    /// All copies that are to vote.
+    /// All replicas that are to vote.
     pub(crate) voters: Vec<Replica>,
-    /// The copy that can leave the map once the group's leader confirms these voters. `None` as long as heartbeats show
+    /// The replica that can leave the map once the group's leader confirms these voters. `None` as long as heartbeats show
     /// other voters.
-    pub(crate) old_copy: Option<Replica>,
+    pub(crate) old_replica: Option<Replica>,
 }
 
 /// What the control leader has to do next.
@@ -42,7 +42,7 @@ pub(crate) struct Change {
 pub(crate) struct Steps {
     pub(crate) changes: Vec<Change>,
     pub(crate) command: Option<Command>,
-    /// Moves that the command turns back because they have failed: the group, the node of the new copy, and why.
+    /// Moves that the command turns back because they have failed: the group, the node of the new replica, and why.
     pub(crate) failed: Vec<(GroupId, NodeName, MoveFailure)>,
 }
 
@@ -58,7 +58,9 @@ pub(crate) fn steps(
     let (placed, mut changes, mut arriving) = (planner.placed(), Vec::new(), Vec::new());
     for PlacedGroup { group, leader, report, .. } in &placed {
         if let (Some(leader), Some(report)) = (leader, report) {
-            arriving.extend(state.voters(*group).filter(|copy| !has_vote(report, copy.raft_id)).map(|copy| &copy.node));
+            arriving.extend(
+                state.voters(*group).filter(|replica| !has_vote(report, replica.raft_id)).map(|replica| &replica.node),
+            );
             changes.extend(planner.change(*group, leader, report));
         }
     }
@@ -84,7 +86,7 @@ pub(crate) struct Planner<'a> {
     pub(crate) now: Duration,
 }
 
-/// A group with the copies that the map has.
+/// A group with the replicas that the map has.
 pub(crate) struct PlacedGroup<'a> {
     pub(crate) group: GroupId,
     replicas: &'a [Replica],
@@ -99,9 +101,9 @@ impl PlacedGroup<'_> {
         self.report.map_or(0, |report| report.retained_bytes)
     }
 
-    /// The nodes that have space for a copy, and those that hold one: their zones count when another is placed.
+    /// The nodes that have space for a replica, and those that hold one: their zones count when another is placed.
     fn candidates(&self, nodes: &[PlacementNode], capacity: &Capacity) -> Vec<PlacementNode> {
-        let holds = |node: &PlacementNode| self.replicas.iter().any(|copy| copy.node == node.name);
+        let holds = |node: &PlacementNode| self.replicas.iter().any(|replica| replica.node == node.name);
         nodes.iter().filter(|node| holds(node) || capacity.fits(&node.name, self.bytes())).cloned().collect()
     }
 }
@@ -122,7 +124,7 @@ impl Planner<'_> {
         !self.state.is_in_maintenance(name) && self.heartbeats.is_lost(name, &self.state.settings, self.now)
     }
 
-    /// Why a data node can take no new copies.
+    /// Why a data node can take no new replicas.
     fn unfit(&self, name: &NodeName) -> Option<&'static str> {
         if self.is_draining(name) {
             Some("is being removed")
@@ -137,30 +139,31 @@ impl Planner<'_> {
         }
     }
 
-    /// The data nodes that can take new copies.
+    /// The data nodes that can take new replicas.
     pub(crate) fn targets(&self) -> Vec<PlacementNode> {
         self.state.data_nodes().filter(|node| self.unfit(&node.name).is_none()).map(PlacementNode::from).collect()
     }
 
-    /// Data nodes without a copy of a group.
-    fn without_copy(&self, group: GroupId) -> impl Iterator<Item = &NodeName> {
-        let has_copy = move |name: &NodeName| self.state.shards.copies(group).iter().any(|copy| copy.node == *name);
-        self.state.data_nodes().map(|node| &node.name).filter(move |name| !has_copy(name))
+    /// Data nodes without a replica of a group.
+    fn without_replica(&self, group: GroupId) -> impl Iterator<Item = &NodeName> {
+        let has_replica =
+            move |name: &NodeName| self.state.shards.replicas_of(group).iter().any(|replica| replica.node == *name);
+        self.state.data_nodes().map(|node| &node.name).filter(move |name| !has_replica(name))
     }
 
     fn capacity(&self) -> Capacity {
         Capacity::new(self.state, self.heartbeats, self.now, Purpose::Redundancy)
     }
 
-    /// Each data node without a copy of a group, and why it cannot take one.
+    /// Each data node without a replica of a group, and why it cannot take one.
     fn obstacles(&self, group: GroupId) -> Vec<(&NodeName, Option<&'static str>)> {
         let capacity = self.capacity();
         let bytes = self.heartbeats.leader(group, self.now).map_or(0, |(_, report)| report.retained_bytes);
         let obstacle = |name: &NodeName| self.unfit(name).or((!capacity.fits(name, bytes)).then_some(LACKS_SPACE));
-        self.without_copy(group).map(|name| (name, obstacle(name))).collect()
+        self.without_replica(group).map(|name| (name, obstacle(name))).collect()
     }
 
-    /// Whether a node could take one more copy of a group.
+    /// Whether a node could take one more replica of a group.
     pub(crate) fn has_target(&self, group: GroupId) -> bool {
         self.obstacles(group).iter().any(|(_, obstacle)| obstacle.is_none())
     }
@@ -168,7 +171,7 @@ impl Planner<'_> {
     /// Whether a node is about to get replicas that shards lack, or that leave other nodes.
     pub(crate) fn will_place_on(&self, placed: &[PlacedGroup<'_>], node: &NodeName, now_ms: u64) -> bool {
         let can_take = |one: &&PlacedGroup<'_>| self.obstacles(one.group).contains(&(node, None));
-        let is_down = |copy: &Replica| self.heartbeats.health(&copy.node, self.now) == Health::Down;
+        let is_down = |replica: &Replica| self.heartbeats.health(&replica.node, self.now) == Health::Down;
         // A group whose nodes are all running lacks a leader only briefly.
         let is_stuck = |one: &PlacedGroup<'_>| one.report.is_none() && one.replicas.iter().any(is_down);
         let wanted = self.state.settings.replication_factor as usize;
@@ -184,14 +187,16 @@ impl Planner<'_> {
         // Any node may take over replicas from one that leaves. Only those below the mean wait for them, or all nodes could
         // be unready at once after a restart.
         let all: usize = placed.iter().map(|one| one.replicas.len()).sum();
-        let is_below_mean = (self.state.copies_on(node) + 1) * self.state.data_nodes().count() <= all;
-        let is_leaving = |one: &&PlacedGroup<'_>| !is_stuck(one) && one.replicas.iter().any(|copy| self.is_to_go(copy));
+        let is_below_mean = (self.state.replicas_on(node) + 1) * self.state.data_nodes().count() <= all;
+        let is_leaving =
+            |one: &&PlacedGroup<'_>| !is_stuck(one) && one.replicas.iter().any(|replica| self.is_to_go(replica));
         is_below_mean && placed.iter().filter(is_leaving).any(|one| can_take(&one))
     }
 
-    /// Why no node can take one more copy of a group, in words.
+    /// Why no node can take one more replica of a group, in words.
     pub(crate) fn why_no_target(&self, group: GroupId) -> String {
-        let mut rebuilt = self.state.shards.copies(group).iter().filter_map(|copy| self.state.lost_disk_of(&copy.node));
+        let mut rebuilt =
+            self.state.shards.replicas_of(group).iter().filter_map(|replica| self.state.lost_disk_of(&replica.node));
         if let Some(node) = rebuilt.find(|node| self.state.announced.keys().any(|name| name.as_str() == *node)) {
             return format!("waiting for {node} to rejoin with an empty data directory");
         }
@@ -203,25 +208,25 @@ impl Planner<'_> {
         }
     }
 
-    /// The groups whose copy on a node is to go and has no place to go to.
+    /// The groups whose replica on a node is to go and has no place to go to.
     pub(crate) fn without_place(&self, placed: &[PlacedGroup<'_>], node: &NodeName) -> Vec<GroupId> {
         let nodes = self.targets();
         let capacity = self.capacity();
         let has_no_place = |one: &&PlacedGroup<'_>| {
             let candidates = one.candidates(&nodes, &capacity);
-            !without_place(&candidates, &[one.replicas], None, &|_, copy| copy.node == *node).is_empty()
+            !without_place(&candidates, &[one.replicas], None, &|_, replica| replica.node == *node).is_empty()
         };
         placed.iter().filter(|one| self.is_free(one)).filter(has_no_place).map(|one| one.group).collect()
     }
 
-    /// Why a new copy of a group does not get on. Empty if it does.
-    pub(crate) fn why_copy_waits(&self, placed: &PlacedGroup<'_>, copy: &Replica) -> String {
+    /// Why a new replica of a group does not get on. Empty if it does.
+    pub(crate) fn why_replica_waits(&self, placed: &PlacedGroup<'_>, replica: &Replica) -> String {
         let Some(report) = placed.report else { return "no leader to replicate from".to_owned() };
-        if self.heartbeats.health(&copy.node, self.now) != Health::Healthy {
-            return format!("{} is not responding", copy.node);
+        if self.heartbeats.health(&replica.node, self.now) != Health::Healthy {
+            return format!("{} is not responding", replica.node);
         }
-        if self.is_blocked_by_disk(report, copy) {
-            return format!("{} {LACKS_SPACE}", copy.node);
+        if self.is_blocked_by_disk(report, replica) {
+            return format!("{} {LACKS_SPACE}", replica.node);
         }
         let unaware = self.unaware(placed.group, report, self.state.voters(placed.group));
         unaware
@@ -229,9 +234,9 @@ impl Planner<'_> {
             .unwrap_or_default()
     }
 
-    /// Whether a copy has no vote yet, and must not get one because its disk is full.
-    fn is_blocked_by_disk(&self, report: &GroupReport, copy: &Replica) -> bool {
-        !report.joint && !has_vote(report, copy.raft_id) && is_full(self.heartbeats, &copy.node)
+    /// Whether a replica has no vote yet, and must not get one because its disk is full.
+    fn is_blocked_by_disk(&self, report: &GroupReport, replica: &Replica) -> bool {
+        !report.joint && !has_vote(report, replica.raft_id) && is_full(self.heartbeats, &replica.node)
     }
 
     /// Whether nobody waits for the node: it is lost, or it is down and being removed.
@@ -243,7 +248,7 @@ impl Planner<'_> {
         self.state.nodes.get(name).is_some_and(|record| record.draining)
     }
 
-    /// The node of a new copy that does not know the map which places it. It may still have to delete an earlier copy, and
+    /// The node of a new replica that does not know the map which places it. It may still have to delete an earlier replica, and
     /// would delete what the leader already counts on.
     fn unaware<'v>(
         &self,
@@ -252,42 +257,43 @@ impl Planner<'_> {
         voters: impl IntoIterator<Item = &'v Replica>,
     ) -> Option<&'v NodeName> {
         let placed = self.state.shards.epoch_of(group);
-        let knows = |copy: &Replica| self.heartbeats.get(&copy.node).is_some_and(|heartbeat| heartbeat.epoch >= placed);
-        let mut new = voters.into_iter().filter(|copy| !has_vote(report, copy.raft_id));
-        new.find(|copy| !knows(copy)).map(|copy| &copy.node)
+        let knows =
+            |replica: &Replica| self.heartbeats.get(&replica.node).is_some_and(|heartbeat| heartbeat.epoch >= placed);
+        let mut new = voters.into_iter().filter(|replica| !has_vote(report, replica.raft_id));
+        new.find(|replica| !knows(replica)).map(|replica| &replica.node)
     }
 
-    /// The change of a group in which some copies have no vote yet, or an old copy still has one. Waits until the nodes
-    /// of new copies know the map that places them.
+    /// The change of a group in which some replicas have no vote yet, or an old replica still has one. Waits until the nodes
+    /// of new replicas know the map that places them.
     fn change(&self, group: GroupId, leader: &NodeName, report: &GroupReport) -> Option<Change> {
         let mut voters: Vec<Replica> = self.state.voters(group).cloned().collect();
         let moves = self.state.moves.get(&group);
         // Lost replicas are replaced only after the running move, so it must not wait for them, or for their part in a majority.
         if let Some(running) = moves {
-            let is_lost = |copy: &Replica| self.is_given_up(&copy.node) && running.to.as_ref() != Some(copy);
-            let lost = voters.iter().filter(|copy| is_lost(copy)).count();
+            let is_lost = |replica: &Replica| self.is_given_up(&replica.node) && running.to.as_ref() != Some(replica);
+            let lost = voters.iter().filter(|replica| is_lost(replica)).count();
             let lacks_majority = lost * 2 >= voters.len();
             if lost < voters.len() {
-                voters.retain(|copy| !is_lost(copy) || has_vote(report, copy.raft_id) && !lacks_majority);
+                voters.retain(|replica| !is_lost(replica) || has_vote(report, replica.raft_id) && !lacks_majority);
             }
         }
         if self.unaware(group, report, &voters).is_some()
-            || voters.iter().any(|copy| self.is_blocked_by_disk(report, copy))
+            || voters.iter().any(|replica| self.is_blocked_by_disk(report, replica))
         {
             return None;
         }
-        let all_vote = voters.iter().all(|copy| has_vote(report, copy.raft_id));
+        let all_vote = voters.iter().all(|replica| has_vote(report, replica.raft_id));
         // While a change is under way, the old voters are needed too.
         let is_as_wanted = all_vote && !report.joint && report.voters.len() <= voters.len();
-        // The old copy leaves the map only after heartbeats show the new voters: `status` would miss a copy in between.
+        // The old replica leaves the map only after heartbeats show the new voters: `status` would miss a replica in between.
         // The move lasts until the new replica has applied its log, so that no further move or leadership goes to it.
         let is_applying = |to: &Replica| {
             self.heartbeats.health(&to.node, self.now) == Health::Healthy
                 && self.heartbeats.has_backlog(group, &to.node, self.now)
         };
         let is_complete = |known: &&Move| is_as_wanted && !known.to.as_ref().is_some_and(is_applying);
-        let old_copy = moves.filter(is_complete).map(|known| known.from.clone());
-        (moves.is_some() || !is_as_wanted).then(|| Change { group, leader: leader.clone(), voters, old_copy })
+        let old_replica = moves.filter(is_complete).map(|known| known.from.clone());
+        (moves.is_some() || !is_as_wanted).then(|| Change { group, leader: leader.clone(), voters, old_replica })
     }
 
     /// The most urgent command.
@@ -296,12 +302,12 @@ impl Planner<'_> {
         let mut draining = self.state.nodes.keys().filter(|name| self.is_draining(name));
         let is_out = |name: &&NodeName| {
             let votes = self.state.nodes.get(name).is_some_and(|record| record.node.controller);
-            !votes && !self.state.holds_copies(name)
+            !votes && !self.state.holds_replicas(name)
         };
         if let Some(node) = draining.find(is_out).cloned() {
             return Some(Command::Forget { node, now_ms });
         }
-        // A node in maintenance comes first where the copy before its own is gone.
+        // A node in maintenance comes first where the replica before its own is gone.
         let leaders = other_leaders(self.state, |name| self.unfit(name).is_none());
         if !leaders.is_empty() {
             return Some(Command::Arrange { shards: leaders, clock: Vec::new(), now_ms });
@@ -319,10 +325,10 @@ impl Planner<'_> {
                 "the node is being removed".to_owned(),
             ),
             (
-                self.surplus_clock_copy(placed).into_iter().collect(),
+                self.surplus_oracle_replica(placed).into_iter().collect(),
                 "the timestamp oracle needs fewer replicas".to_owned(),
             ),
-            (self.surplus_copies(placed, room), "the replication factor was lowered".to_owned()),
+            (self.surplus_replicas(placed, room), "the replication factor was lowered".to_owned()),
         ];
         if let Some((moves, reason)) = moves.into_iter().find(|(moves, _)| !moves.is_empty()) {
             return Some(Command::BeginMoves { moves, reason, now_ms });
@@ -337,8 +343,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Moves whose new copy has no vote yet, and for whose old and new copy `is_futile` is true: they are turned back, and
-    /// the old copy stays.
+    /// Moves whose new replica has no vote yet, and for whose old and new replica `is_futile` is true: they are turned back, and
+    /// the old replica stays.
     fn cancelled_moves(
         &self,
         placed: &[PlacedGroup<'_>],
@@ -348,14 +354,14 @@ impl Planner<'_> {
             let (Move { from, to, .. }, report) = (self.state.moves.get(&one.group)?, one.report?);
             let is_learner = |to: &Replica| !report.joint && !has_vote(report, to.raft_id);
             let to = to.as_ref().filter(|to| is_futile(from, to) && is_learner(to))?;
-            let others = one.replicas.iter().filter(|copy| *copy != from && *copy != to);
+            let others = one.replicas.iter().filter(|replica| *replica != from && *replica != to);
             let replicas = others.chain([from, to]).cloned().collect();
             Some(Relocation { group: one.group, from: to.clone(), replicas })
         };
         placed.iter().filter_map(back).collect()
     }
 
-    /// New copies for those on nodes for which `is_to_go` is true, in groups that can change their members.
+    /// New replicas for those on nodes for which `is_to_go` is true, in groups that can change their members.
     fn replacements(
         &self,
         placed: &[PlacedGroup<'_>],
@@ -363,20 +369,20 @@ impl Planner<'_> {
         is_to_go: &dyn Fn(&NodeName) -> bool,
         mut slots: MoveSlots,
     ) -> Vec<Relocation> {
-        let clock = placed.iter().position(|one| one.group == GroupId::CLOCK);
+        let clock = placed.iter().position(|one| one.group == GroupId::ORACLE);
         let mut capacity = self.capacity();
         let mut planned: Vec<Vec<Replica>> = placed.iter().map(|one| one.replicas.to_vec()).collect();
         let mut found = Vec::new();
         // Groups are planned one by one, because each has a different size and uses up space.
         for (at, one) in placed.iter().enumerate() {
-            if slots.free == 0 || !self.is_free(one) || !one.replicas.iter().any(|copy| is_to_go(&copy.node)) {
+            if slots.free == 0 || !self.is_free(one) || !one.replicas.iter().any(|replica| is_to_go(&replica.node)) {
                 continue;
             }
             let copies: Vec<&[Replica]> = planned.iter().map(Vec::as_slice).collect();
-            let goes = |group: usize, copy: &Replica| group == at && is_to_go(&copy.node);
+            let goes = |group: usize, replica: &Replica| group == at && is_to_go(&replica.node);
             let next = repair(&one.candidates(nodes, &capacity), &copies, clock, &goes, 1).pop();
             let Some(Replacement { from, replicas, .. }) = next else { continue };
-            for new in replicas.iter().filter(|copy| !one.replicas.contains(copy)) {
+            for new in replicas.iter().filter(|replica| !one.replicas.contains(replica)) {
                 // The other groups would choose the same node.
                 if !slots.take(Some(&from.node), &new.node) {
                     return found;
@@ -389,7 +395,7 @@ impl Planner<'_> {
         found
     }
 
-    /// Adds copies that shards and the clock group lack, as far as the nodes have space for them.
+    /// Adds replicas that shards and the oracle lack, as far as the nodes have space for them.
     fn growth(
         &self,
         groups: &[PlacedGroup<'_>],
@@ -404,7 +410,7 @@ impl Planner<'_> {
         let lacking: Vec<&PlacedGroup<'_>> =
             shard_groups.iter().copied().filter(|one| one.replicas.len() < copies as usize).collect();
         let is_usable = |node: &&PlacementNode| {
-            let holds = |one: &PlacedGroup<'_>| one.replicas.iter().any(|copy| copy.node == node.name);
+            let holds = |one: &PlacedGroup<'_>| one.replicas.iter().any(|replica| replica.node == node.name);
             lacking.iter().all(|one| holds(one) || capacity.fits(&node.name, one.bytes()))
         };
         let usable: Vec<PlacementNode> = nodes.iter().filter(is_usable).cloned().collect();
@@ -414,9 +420,10 @@ impl Planner<'_> {
             let mut capacity = capacity.clone();
             let mut slots = slots.clone();
             grown.iter().all(|(index, replicas)| {
-                let mut added = replicas.iter().filter(|copy| !placed[*index].contains(copy));
-                added
-                    .all(|copy| capacity.take(&copy.node, shard_groups[*index].bytes()) && slots.take(None, &copy.node))
+                let mut added = replicas.iter().filter(|replica| !placed[*index].contains(replica));
+                added.all(|replica| {
+                    capacity.take(&replica.node, shard_groups[*index].bytes()) && slots.take(None, &replica.node)
+                })
             })
         };
         let mut plans = (1..=slots.free)
@@ -428,7 +435,7 @@ impl Planner<'_> {
             .into_iter()
             .map(|(index, replicas)| Arrangement { shard: state.shards.shards[index].id, replicas })
             .collect();
-        let clock = Some(grow_clock(copies, nodes, &placed, &state.shards.clock));
+        let clock = Some(grow_oracle(copies, nodes, &placed, &state.shards.clock));
         let clock = clock.filter(|grown| *grown != state.shards.clock).unwrap_or_default();
         (!shards.is_empty() || !clock.is_empty()).then_some(Command::Arrange { shards, clock, now_ms })
     }
@@ -437,43 +444,43 @@ impl Planner<'_> {
         one.report.is_some() && !self.state.moves.contains_key(&one.group) && !self.state.is_splitting(one.group)
     }
 
-    fn is_to_go(&self, copy: &Replica) -> bool {
-        self.is_draining(&copy.node) || self.is_lost(&copy.node)
+    fn is_to_go(&self, replica: &Replica) -> bool {
+        self.is_draining(&replica.node) || self.is_lost(&replica.node)
     }
 
-    /// Takes one copy from each shard that has more than it is to have.
-    fn surplus_copies(&self, placed: &[PlacedGroup<'_>], room: usize) -> Vec<Relocation> {
+    /// Takes one replica from each shard that has more than it is to have.
+    fn surplus_replicas(&self, placed: &[PlacedGroup<'_>], room: usize) -> Vec<Relocation> {
         let nodes: Vec<PlacementNode> = self.state.data_nodes().map(PlacementNode::from).collect();
         let shards: Vec<&PlacedGroup<'_>> = placed.iter().filter(|one| one.group.as_shard().is_some()).collect();
-        let copies: Vec<&[Replica]> = shards.iter().map(|one| one.replicas).collect();
+        let replicas: Vec<&[Replica]> = shards.iter().map(|one| one.replicas).collect();
         let may_change = |shard: usize| self.is_free(shards[shard]);
         let wanted = self.state.settings.replication_factor;
-        let found = shrink(wanted, &nodes, &copies, &may_change, &|copy| self.is_to_go(copy), room);
+        let found = shrink(wanted, &nodes, &replicas, &may_change, &|replica| self.is_to_go(replica), room);
         found.into_iter().map(|(shard, from)| leaves(shards[shard], from)).collect()
     }
 
-    /// Takes one copy from the clock group if it has too many.
-    fn surplus_clock_copy(&self, placed: &[PlacedGroup<'_>]) -> Option<Relocation> {
-        let clock = placed.iter().find(|one| one.group == GroupId::CLOCK && self.is_free(one))?;
-        // A node that is awaited counts too: it may come with a new disk, and takes over the copy of the lost one.
+    /// Takes one replica from the oracle if it has too many.
+    fn surplus_oracle_replica(&self, placed: &[PlacedGroup<'_>]) -> Option<Relocation> {
+        let clock = placed.iter().find(|one| one.group == GroupId::ORACLE && self.is_free(one))?;
+        // A node that is awaited counts too: it may come with a new disk, and takes over the replica of the lost one.
         let count = self.state.staying().count() + self.state.announced.len();
-        if clock.replicas.len() <= clock_size(self.state.settings.replication_factor, count) {
+        if clock.replicas.len() <= oracle_size(self.state.settings.replication_factor, count) {
             return None;
         }
         let nodes: Vec<PlacementNode> = self.state.data_nodes().map(PlacementNode::from).collect();
         let shards: Vec<&[Replica]> = self.state.shards.shards.iter().map(|shard| &shard.replicas[..]).collect();
-        let from = shrink_clock(&nodes, &shards, clock.replicas, &|copy| self.is_to_go(copy))?;
+        let from = shrink_oracle(&nodes, &shards, clock.replicas, &|replica| self.is_to_go(replica))?;
         Some(leaves(clock, from))
     }
 }
 
-/// The group loses this copy, and gets no other one.
+/// The group loses this replica, and gets no other one.
 fn leaves(one: &PlacedGroup<'_>, from: Replica) -> Relocation {
-    let others = one.replicas.iter().filter(|copy| **copy != from).cloned();
+    let others = one.replicas.iter().filter(|replica| **replica != from).cloned();
     let replicas = others.chain([from.clone()]).collect();
     Relocation { group: one.group, from, replicas }
 }
 
 #[cfg(test)]
-#[path = "copies_test.rs"]
+#[path = "replicas_test.rs"]
 mod tests;

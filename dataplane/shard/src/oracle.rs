@@ -1,4 +1,4 @@
-//! The rules of the clock group, the cluster's timestamp oracle: timestamps are unique and always grow.
+//! The rules of the oracle, the cluster's timestamp oracle: timestamps are unique and always grow.
 //!
 //! The group replicates one number, an upper bound. Its leader gives out timestamps below the bound from memory, and
 //! raises the bound through Raft before it reaches it. A new leader starts at the bound, which is above every timestamp
@@ -13,7 +13,7 @@
 //! that reads at such a time of day can be refused.
 
 use crate::age::Gaps;
-use crate::limits::{CLOCK_AHEAD_MS_MAX, CLOCK_GAP_MS_MIN, CLOCK_JUMP_MS, CLOCK_WINDOW_MS, GRANT_MAX};
+use crate::limits::{CLOCK_AHEAD_MS_MAX, CLOCK_GAP_MS_MIN, CLOCK_JUMP_MS, GRANT_MAX, ORACLE_WINDOW_MS};
 use crate::migrations;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
@@ -23,7 +23,7 @@ use phoenixmldb_types::planted::{self, Bug};
 use std::time::Duration;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct ClockState {
+pub struct OracleState {
     /// Every timestamp that was ever given out is smaller.
     pub bound: Timestamp,
     /// Smaller timestamps may not match the time of day at which they were given out. Zero if there was no distortion.
@@ -33,14 +33,14 @@ pub struct ClockState {
 
 const ENCODING: u8 = 1;
 
-impl ClockState {
+impl OracleState {
     /// The log entry that raises a replica to this state.
     #[must_use]
     pub fn to_command(&self) -> Vec<u8> {
         Writer::new().u8(ENCODING).u64(self.bound.0).u64(self.distorted_below.0).raw(&self.gaps.to_bytes()).finish()
     }
 
-    /// Applies a log entry of [`ClockState::to_command`].
+    /// Applies a log entry of [`OracleState::to_command`].
     pub fn apply(&mut self, command: &[u8]) -> Result<(), KvError> {
         let mut reader = Reader::new("clock command", command);
         reader.version(ENCODING)?;
@@ -66,14 +66,14 @@ pub enum Grant {
     /// The first of the requested timestamps. The others follow without a gap.
     Given(Timestamp),
     /// The leader has to replicate this state first, and then ask again.
-    RaiseTo(ClockState),
+    RaiseTo(OracleState),
 }
 
 /// Gives out timestamps on the leader. It exists in memory only, as long as the leadership.
 #[derive(Clone, Debug)]
 pub struct TimestampAllocator {
     next: Timestamp,
-    state: ClockState,
+    state: OracleState,
     /// The last time that the wall clock has set (at first the bound), in milliseconds, and the monotonic clock at that
     /// moment. While the wall clock is behind, time is counted from there.
     reference: (u64, Duration),
@@ -81,9 +81,9 @@ pub struct TimestampAllocator {
     offset_ms: Option<i64>,
     /// A distortion has begun, and the wall clock has not caught up since.
     is_distorted: bool,
-    /// What [`ClockState::distorted_below`] must reach before the next timestamp is given out.
+    /// What [`OracleState::distorted_below`] must reach before the next timestamp is given out.
     distorted_below: Timestamp,
-    /// The same for [`ClockState::gaps`].
+    /// The same for [`OracleState::gaps`].
     gaps: Gaps,
     /// The time of the last timestamp minus the monotonic clock.
     issued_offset_ms: Option<i64>,
@@ -92,7 +92,7 @@ pub struct TimestampAllocator {
 impl TimestampAllocator {
     /// Begins above everything that earlier leaders can have given out.
     #[must_use]
-    pub fn new(state: ClockState, monotonic: Duration) -> Self {
+    pub fn new(state: OracleState, monotonic: Duration) -> Self {
         let start = if planted::on(Bug::ClockBelowBound) { Timestamp::ZERO } else { state.bound };
         Self {
             next: start,
@@ -107,7 +107,7 @@ impl TimestampAllocator {
     }
 
     /// The group has agreed on a higher state.
-    pub fn raised(&mut self, state: ClockState) {
+    pub fn raised(&mut self, state: OracleState) {
         self.state.raise(state);
     }
 
@@ -129,9 +129,9 @@ impl TimestampAllocator {
         self.track_gaps(now_ms, now_ms - wall_ms, monotonic);
         let is_recorded = self.distorted_below <= self.state.distorted_below;
         if after > self.state.bound || !is_recorded || self.gaps != self.state.gaps {
-            let bound = after.plus_ms(CLOCK_WINDOW_MS).max(self.state.bound);
+            let bound = after.plus_ms(ORACLE_WINDOW_MS).max(self.state.bound);
             let distorted_below = if is_recorded { self.state.distorted_below } else { bound };
-            return Grant::RaiseTo(ClockState { bound, distorted_below, gaps: self.gaps.clone() });
+            return Grant::RaiseTo(OracleState { bound, distorted_below, gaps: self.gaps.clone() });
         }
         self.next = after;
         Grant::Given(first)
@@ -144,7 +144,7 @@ impl TimestampAllocator {
             Some(last) => u64::try_from(offset.saturating_sub(last)).unwrap_or(0),
             None if self.state.bound == Timestamp::ZERO => 0,
             // The last time that the previous leader is known to have measured.
-            None => now_ms.saturating_sub(self.state.bound.ms().saturating_sub(CLOCK_WINDOW_MS)) + unrecorded_ms,
+            None => now_ms.saturating_sub(self.state.bound.ms().saturating_sub(ORACLE_WINDOW_MS)) + unrecorded_ms,
         };
         if length_ms >= CLOCK_GAP_MS_MIN {
             self.gaps.record(now_ms, length_ms);
@@ -172,7 +172,7 @@ mod tests {
         fn timestamps_grow_over_leaders_and_jumps(
             steps in prop::collection::vec((0u8..4, 0u64..100_000, 1u32..50), 1..200)
         ) {
-            let mut state = ClockState::default();
+            let mut state = OracleState::default();
             let mut allocator = TimestampAllocator::new(state.clone(), Duration::ZERO);
             let mut last = Timestamp::ZERO;
             let (mut now, mut monotonic) = (50_000u64, Duration::ZERO);
@@ -209,17 +209,17 @@ mod tests {
 
     /// A leader whose log commits at once.
     struct Leader {
-        state: ClockState,
+        state: OracleState,
         allocator: TimestampAllocator,
     }
 
     impl Leader {
-        fn new(state: ClockState) -> Self {
+        fn new(state: OracleState) -> Self {
             Self { state: state.clone(), allocator: TimestampAllocator::new(state, Duration::ZERO) }
         }
 
         fn at_bound(ms: u64) -> Self {
-            Self::new(ClockState { bound: Timestamp::from_ms(ms), ..ClockState::default() })
+            Self::new(OracleState { bound: Timestamp::from_ms(ms), ..OracleState::default() })
         }
 
         /// The time of a new timestamp.
@@ -268,7 +268,7 @@ mod tests {
 
     #[test]
     fn a_failover_is_not_a_distortion() {
-        let mut leader = Leader::at_bound(START_MS + CLOCK_WINDOW_MS);
+        let mut leader = Leader::at_bound(START_MS + ORACLE_WINDOW_MS);
         for second in 0..60 {
             leader.ask(START_MS + second * 1_000, Duration::from_secs(second));
         }
@@ -311,8 +311,8 @@ mod tests {
 
     #[test]
     fn a_bound_never_falls_and_damage_is_an_error() {
-        let mut state = ClockState::default();
-        let high = ClockState { bound: Timestamp(9), distorted_below: Timestamp(7), gaps: Gaps::default() };
+        let mut state = OracleState::default();
+        let high = OracleState { bound: Timestamp(9), distorted_below: Timestamp(7), gaps: Gaps::default() };
         state.apply(&high.to_command()).unwrap();
         // A command may end with its bound.
         state.apply(&[1, 0, 0, 0, 0, 0, 0, 0, 4]).unwrap();

@@ -1,28 +1,28 @@
-//! Gives out timestamps while this node leads the clock group.
+//! Gives out timestamps while this node leads the oracle.
 //!
 //! Timestamps stay below a bound that is in the group's log, and the next leader begins at that bound.
-//! `phoenixmldb_shard::clock` has this rule. `timestamps.rs` asks, on every node.
+//! `phoenixmldb_shard::oracle` has this rule. `timestamps.rs` asks, on every node.
 
 use super::Replicas;
 use crate::error::failed;
-use crate::machine::clock_state;
+use crate::machine::oracle_state;
 use crate::metrics::counters::increment;
 use bytes::Bytes;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::GroupError;
-use phoenixmldb_shard::clock::{Grant, TimestampAllocator};
+use phoenixmldb_shard::oracle::{Grant, TimestampAllocator};
 use phoenixmldb_types::{GroupId, Timestamp};
 use std::sync::atomic::Ordering;
 
 impl Replicas {
     pub(crate) fn leads_oracle(&self) -> bool {
-        self.groups.get(GroupId::CLOCK).is_some_and(|group| group.leadership().is_some())
+        self.groups.get(GroupId::ORACLE).is_some_and(|group| group.leadership().is_some())
     }
 
-    /// A timestamp without a round through the shared request, if this node leads the clock group and need not
+    /// A timestamp without a round through the shared request, if this node leads the oracle and need not
     /// confirm that.
     pub(crate) fn grant_at_once(&self) -> Option<Timestamp> {
-        let group = self.groups.get(GroupId::CLOCK)?;
+        let group = self.groups.get(GroupId::ORACLE)?;
         let token = group.leadership().filter(|token| group.is_confirmed() && group.leadership() == Some(*token))?;
         let mut allocator = self.allocator.try_lock().ok()?;
         let (_, current) = allocator.as_mut().filter(|(term, _)| *term == token.term)?;
@@ -35,9 +35,9 @@ impl Replicas {
         Some(timestamp)
     }
 
-    /// Gives out `count` consecutive timestamps and returns the first. Error: this node does not lead the clock group.
+    /// Gives out `count` consecutive timestamps and returns the first. Error: this node does not lead the oracle.
     pub async fn grant(&self, count: u32) -> Result<Timestamp, TransportError> {
-        let group = self.groups.get(GroupId::CLOCK).ok_or(TransportError::NoReplica)?;
+        let group = self.groups.get(GroupId::ORACLE).ok_or(TransportError::NoReplica)?;
         let deposed = || self.group_error(&group, &GroupError::NotLeader { leader: group.leader() });
         let token = group.leadership().ok_or_else(deposed)?;
         // Leadership is confirmed after the request arrived, so no other node can be giving out timestamps now. It has
@@ -49,7 +49,7 @@ impl Replicas {
         }
         let mut allocator = self.allocator.lock().await;
         if allocator.as_ref().is_none_or(|(term, _)| *term != token.term) {
-            let mut state = clock_state(&*self.kv).map_err(|error| failed(&error))?;
+            let mut state = oracle_state(&*self.kv).map_err(|error| failed(&error))?;
             // After a loss of data, the log may lack the last upper bounds.
             state.bound = state.bound.max(self.map().map(|map| map.shards.timestamp_floor()).unwrap_or_default());
             *allocator = Some((token.term, TimestampAllocator::new(state, self.clock.monotonic())));
