@@ -518,6 +518,38 @@ fn the_manual_and_the_messages_use_standard_terms() {
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
+/// The manual and the metrics call it the timestamp oracle.
+#[test]
+fn the_code_has_one_name_for_the_oracle() {
+    let has_old_name = |path: &&PathBuf| {
+        let text = fs::read_to_string(path).unwrap().to_lowercase();
+        ["clock group", "clock_group", "clockgroup"].iter().any(|old| text.contains(old))
+    };
+    let sources = [files(".rs"), files(".proto")].concat();
+    assert_eq!(Vec::from_iter(sources.iter().filter(has_old_name).map(|path| name(path))), ["tests/tidy.rs"]);
+}
+
+/// A reader trusts such a table to show the whole crate. Only `limits` goes without saying.
+#[test]
+fn the_table_of_a_crate_lists_exactly_its_modules() {
+    for path in files("lib.rs") {
+        let text = fs::read_to_string(&path).unwrap();
+        let is_of_files = |table: &&str| ["| file |", "| where |", "| Module |"].iter().any(|it| table.contains(it));
+        let rows =
+            text.split("//!\n").filter(is_of_files).flat_map(str::lines).filter_map(|line| line.strip_prefix("//! |"));
+        let names = rows.flat_map(|row| row.split('|').next().unwrap().split('`').skip(1).step_by(2));
+        let listed: BTreeSet<&str> =
+            names.filter_map(|name| name.trim_start_matches("mod@").split(['.', '/', ':']).next()).collect();
+        let is_product = |(before, _): &(&str, &str)| !(before.starts_with("#[cfg(") && before.contains("(test"));
+        let declared = text.lines().zip(text.lines().skip(1)).filter(is_product);
+        let declared = declared.filter(|(_, line)| !line.starts_with("//"));
+        let modules: BTreeSet<&str> =
+            declared.filter_map(|(_, line)| line.split_once("mod ")?.1.strip_suffix(';')).collect();
+        let differing = Vec::from_iter(listed.symmetric_difference(&modules).filter(|module| **module != "limits"));
+        assert!(listed.is_empty() || differing.is_empty(), "{}: {differing:?}", name(&path));
+    }
+}
+
 /// Documents lead readers to files, so they have to follow when a file moves.
 #[test]
 fn every_file_that_a_document_names_exists() {

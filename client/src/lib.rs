@@ -55,6 +55,10 @@
 //! | `sign_in` | authentication |
 //! | `confirmed` | the majority's view of the cluster during a partition |
 //! | [`peer`] | requests to the Raft port before a node joins |
+//! | `binary` | binary documents |
+//! | `node_restore` | the calls behind `phoenixmldb-cluster restore-node`, those that verify backups and name directories, and the tasks of backups that the nodes write |
+//! | `statistics` | size figures of a container |
+//! | `transfer` | copying and moving documents inside the cluster, with their metadata |
 //!
 //! See `docs/develop/rust-client.md` for a guide, and `docs/develop/from-dotnet.md` for the equivalents of the .NET
 //! client API.

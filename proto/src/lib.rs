@@ -21,6 +21,7 @@
 //! | `byte_range` | which bytes of a binary document a request means |
 //! | `json` | 64-bit timestamps in JSON |
 //! | `unary` | the code that all unary calls share |
+//! | `structure` | the description of a container as the HTTP API and the CLI write it |
 
 /// `phoenixmldb.v1`: the interface for applications.
 #[allow(missing_docs, clippy::all)]

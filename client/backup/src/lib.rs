@@ -34,6 +34,13 @@
 //! | [`repository`] | dated archives, their chains and their retention |
 //! | [`secrets`] | users, roles and keys, encrypted with a passphrase |
 //! | [`error`] | why an archive is refused |
+//! | `job` | what backups, restores, imports and exports share |
+//! | `restore` | puts the documents of a backup into an empty cluster, or one container into a running one |
+//! | `restore_node` | the steps that rebuild a node, or shards that have lost data, from a backup of the same cluster |
+//! | `storage` | finds, opens and checks archives in directories, buckets and pipes |
+//! | `take` | takes backups |
+//! | `tasks` | runs one task for each volume of a backup |
+//! | `worker` | the side of a node |
 
 #![allow(missing_docs)] // In the modules of the format, most comments would only repeat a name.
 

@@ -18,6 +18,8 @@
 //! | `bootstrap` | what `init` and `join` leave in a node's folder |
 //! | `files` | reads and saves the files that commands name |
 //! | [`diagnostic`] | errors of queries, with the wrong part underlined |
+//! | `encryption` | the flags for encrypted connections |
+//! | `hints` | shows the hints of the server |
 //!
 //! No file imports one that imports it: `commands` import the files below them in this table, [`args`] imports
 //! `commands`.

@@ -18,6 +18,7 @@
 //! | [`server`], `command_line` | the servers on this machine: signals, and how to start one again |
 //! | `guest` | a node that joins for a drill |
 //! | [`program`] | runs `phoenixmldb-cluster` for what operators would type |
+//! | `error` | why a drill cannot begin, or a part of it has failed |
 
 #![allow(missing_docs)] // Only the command line and tests import this crate: a comment that repeats a name helps nobody.
 

@@ -19,6 +19,7 @@
 //! | `json`, `split`, `csv` | files with many records |
 //! | `scanner`, `record`, `position` | what the readers of records share |
 //! | `naming`, `template` | which names documents get |
+//! | `files` | reads and replaces single files |
 //!
 //! ```text
 //!  orders/%container               how the container was created, unless that is the default

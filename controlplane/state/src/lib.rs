@@ -37,6 +37,11 @@
 //! | [`settings`], `units` | one table row for each setting; how durations and shares are written |
 //! | `migrations` | the generation of each command, and the [`Rules`] of each generation, which old logs need |
 //! | `encoding`, [`limits`] | JSON with a version; bounds |
+//! | `automatic_indexes` | the life cycle of automatic indexes |
+//! | `index_list` | adds indexes to a container and removes them |
+//! | `indexes` | commands about the indexes of a container |
+//! | `trusted_hosts` | commands about the hosts from which requests need no credentials |
+//! | `value_directories` | the steps of value directories |
 //!
 //! No clock, no I/O: time comes in the command. Commands and snapshots are JSON with a version, because they are few
 //! and outlive releases; `golden/` holds one of each kind.

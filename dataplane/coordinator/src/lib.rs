@@ -24,6 +24,12 @@
 //! | `engine.rs`, `validator_threads.rs` | keeps evaluation and validation off the threads of the runtime |
 //! | `fingerprint.rs` | distinguishes a retry from a different write with the same write id |
 //! | `limits.rs` | every bound with its reason |
+//! | `generation.rs` | the generation gate of the data plane |
+//! | `local_reads.rs` | serves a snapshot with many reads from the followers on this node, so that its round trips do not grow with its documents |
+//! | `migrations.rs` | finds the documents that the first releases stored under a name that is not in Unicode normal form C |
+//! | `snapshot_pins.rs` | keeps the versions of a snapshot for as long as a backup reads it |
+//! | `snapshots.rs` | rejects reads at a timestamp whose answer would differ from what a reader saw at that time |
+//! | `value_directories/` | maintains and reads the value directories of global and unique indexes |
 //!
 //! One exception: `coordinator.rs` holds the table of open transactions, `transactions/table.rs`, which does not know the
 //! coordinator. Queries are in the crate `phoenixmldb-query`, on top of this one.

@@ -19,6 +19,10 @@
 //! | `indexing/` | computes postings and the segments of text indexes and columns from stored documents |
 //! | `schedule/` | threads, admission and backpressure |
 //! | `scale` | lowers thresholds and cache sizes for tests |
+//! | `error` | the errors of a fragment, as the coordinator receives them |
+//! | `key_ranges` | the keys that a condition accepts, in an index or in cached values |
+//! | `metrics` | counts the work of fragments and scans |
+//! | `tuples` | runs a query over documents, and takes the tuples of its result apart |
 //!
 //! The crate knows neither the network nor Raft, and reads through the `Kv` trait. Its caller makes a replica ready for
 //! a timestamp first.

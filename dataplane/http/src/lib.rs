@@ -22,6 +22,8 @@
 //! | `binary` | which uploads are binary documents; ranges |
 //! | `services`, `auto_commit` | calls of the services; transactions that last for one request |
 //! | `views`, `results`, `item_joiner`, `delivery`, `gzip`, `spool` | responses |
+//! | `session_seal` | encrypts and authenticates stored sessions, so that permissions on documents neither reveal nor forge them |
+//! | `sessions` | the sessions of visitors |
 
 #![allow(missing_docs)] // only our own server imports this crate
 

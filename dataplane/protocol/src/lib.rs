@@ -9,6 +9,7 @@
 //! | [`indexing`] | the index entries of documents; which conditions and orders an index answers |
 //! | [`trees`], [`uris`], [`projecting`] | stored documents as the query engine sees them, whole or in parts |
 //! | [`error`], [`limits`], [`item_size`], [`time`] | why requests fail; bounds with their reasons; dates |
+//! | `transport_error` | the ways in which a call to a replica fails |
 
 // Only crates of this workspace use this one. Comments are written where a name does not say enough.
 #![allow(missing_docs)]

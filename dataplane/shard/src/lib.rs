@@ -30,6 +30,10 @@
 //! | `encoding` | fields that several encodings share |
 //! | `migrations` | what the logs and records of earlier releases lack |
 //! | [`limits`] | bounds |
+//! | `erasure` | tracks purged data until it has left the files of every replica |
+//! | `features` | which shard commands a replica of the previous release cannot apply |
+//! | `indexes` | indexes that were declared after their container was created |
+//! | `stored_result` | the label of a result that is stored for retries |
 //!
 //! The leader checks a command before it proposes it, which only saves work: [`apply()`] checks everything again, on
 //! every replica. A request that breaks a rule gets an [`Outcome`]. A [`KvError`](phoenixmldb_store::KvError) means

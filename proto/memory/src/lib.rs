@@ -16,6 +16,7 @@
 //! | [`ledger`] | the total of all requests, and the limits that the node has set |
 //! | [`holders`], [`cache`] | the memory that outlives requests; the cache that most of it is in |
 //! | `shortage` | why a request cannot have more memory |
+//! | `balance` | the counters of one request |
 //!
 //! Programs without the tracking allocator, such as the CLI, have no accounts, and every check succeeds.
 

@@ -14,6 +14,7 @@
 //! | [`random`] | documents of every shape, from a seed |
 //! | [`rounds`] | documents that are replaced round by round |
 //! | [`secrets`] | passwords, and clients that sign in |
+//! | `wall_clock` | a time of day that a test can set for the processes it starts |
 //!
 //! The programs are those beside the test's own program. `./check` builds them first.
 
