@@ -31,6 +31,7 @@ impl ComparisonLog for Control {
             .client()
             .record_check(&[ShardFinding { shard: shard.0, difference }])
             .await
+            .map(drop)
             .map_err(|error| error.message)
     }
 }
