@@ -4,9 +4,6 @@ use crate::Str;
 use crate::atomic::{Atomic, AtomicType, Moment};
 use std::collections::BTreeMap;
 
-/// The metadata key of [`Facts::version`].
-pub const VERSION_KEY: &str = "dbxml:version";
-
 /// What a database knows about a document besides its content.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
