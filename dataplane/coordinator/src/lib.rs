@@ -29,7 +29,7 @@
 //! | `migrations.rs` | finds the documents that the first releases stored under a name that is not in Unicode normal form C |
 //! | `snapshot_pins.rs` | keeps the versions of a snapshot for as long as a backup reads it |
 //! | `snapshots.rs` | rejects reads at a timestamp whose answer would differ from what a reader saw at that time |
-//! | `value_directories/` | maintains and reads the value directories of global and unique indexes |
+//! | `value_directories/` | maintains the value directories of global and unique indexes |
 //!
 //! One exception: `coordinator.rs` holds the table of open transactions, `transactions/table.rs`, which does not know the
 //! coordinator. Queries are in the crate `phoenixmldb-query`, on top of this one.
@@ -62,7 +62,7 @@ mod snapshot_pins;
 mod snapshots;
 pub mod transactions;
 mod validator_threads;
-mod value_directories;
+pub mod value_directories;
 
 pub use backoff::ConflictBackoff;
 pub use control_plane::ControlPlane;

@@ -307,9 +307,6 @@ pub const BUILD_FAILURE_EXAMPLES_MAX: usize = 10;
 /// and the listing must still arrive in time.
 pub const FAILURE_SEARCH_SHARE: u32 = 5;
 
-/// Documents with one value that a lookup reads from a value directory, in entries. More of them are on most shards anyway.
-pub const LOOKUP_ENTRIES_MAX: u32 = 256;
-
 /// Hash ranges on which a serializable transaction is validated, in ranges. With more, it is validated on all shards.
 pub const VALIDATED_RANGES_MAX: usize = 1_024;
 

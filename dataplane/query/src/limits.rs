@@ -285,3 +285,6 @@ pub const KEY_SURVEY_MS_MAX: u64 = 600_000;
 
 /// Pause before such a search is repeated, in milliseconds. Each is a scan, and only an operator's correction changes its result.
 pub const KEY_SURVEY_PAUSE_MS: u64 = 60_000;
+
+/// Documents with one value that a lookup reads from a value directory, in entries. More of them are on most shards anyway.
+pub const LOOKUP_ENTRIES_MAX: u32 = 256;

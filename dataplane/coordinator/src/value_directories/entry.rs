@@ -32,12 +32,12 @@ pub(super) fn directory_prefix(directory: &ValueDirectory) -> String {
     entry_prefix(directory.number)
 }
 
-pub(super) fn bucket_prefix(directory: &ValueDirectory, bucket: Group) -> String {
+pub fn bucket_prefix(directory: &ValueDirectory, bucket: Group) -> String {
     format!("{:x}/{:016x}/", directory.number, bucket.hash())
 }
 
 /// The hash that places the entries with this name or bucket prefix.
-pub(super) fn hash_of(container: &MapContainer, entry: &str) -> u64 {
+pub fn hash_of(container: &MapContainer, entry: &str) -> u64 {
     container.partitioner().hash(placing_part(entry))
 }
 

@@ -1,4 +1,4 @@
-//! Maintains and reads the [value directories](phoenixmldb_types::value_directory) of global and unique indexes.
+//! Maintains the [value directories](phoenixmldb_types::value_directory) of global and unique indexes.
 //!
 //! Invariant at every timestamp since a directory is complete: each value of each document has an entry with that document's
 //! hash. The reverse is not required. A deletion by a node that has not heard of the index leaves its entries behind, and so does a
@@ -7,8 +7,7 @@
 pub(crate) mod budget;
 mod build;
 pub(crate) mod claims;
-pub(crate) mod entry;
-mod lookup;
+pub mod entry;
 mod page;
 mod rejection;
 mod survey;

@@ -1,10 +1,11 @@
 //! Finds the shards that a fragment has to ask, by the values that its conditions require.
 
-use super::entry::{bucket_prefix, hash_of};
-use crate::coordinator::Coordinator;
-use crate::limits::{FAN_OUT_MAX, LOOKUP_ENTRIES_MAX};
-use crate::shards::splits::follow_splits;
+use crate::coordinator::QueryCoordinator;
+use crate::limits::LOOKUP_ENTRIES_MAX;
 use futures::{StreamExt, TryStreamExt};
+use phoenixmldb_coordinator::limits::FAN_OUT_MAX;
+use phoenixmldb_coordinator::shards::splits::follow_splits;
+use phoenixmldb_coordinator::value_directories::entry::{bucket_prefix, hash_of};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::directory_lookup::buckets;
 use phoenixmldb_protocol::transport::{PageRequest, Read, ShardPage};
@@ -15,19 +16,19 @@ use std::collections::BTreeSet;
 use tokio::time::Instant;
 
 /// What a value directory has answered.
-pub struct Located {
+pub(crate) struct Located {
     /// The name of its index.
-    pub index: String,
+    pub(crate) index: String,
     /// The hashes of all documents that can meet the conditions.
-    pub hashes: BTreeSet<u64>,
+    pub(crate) hashes: BTreeSet<u64>,
     /// The shards that were asked for them.
-    pub asked: BTreeSet<ShardId>,
+    pub(crate) asked: BTreeSet<ShardId>,
 }
 
-impl Coordinator {
+impl QueryCoordinator {
     /// `None` if no directory helps, and the fragment has to ask all `shards` of its container.
     #[boxed]
-    pub async fn locate_values<'a>(
+    pub(crate) async fn locate_values<'a>(
         &'a self,
         container: &'a MapContainer,
         conditions: &'a [Condition],
