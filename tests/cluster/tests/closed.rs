@@ -167,7 +167,7 @@ async fn no_secret_is_written_shown_or_sent() {
     ];
     let mut places = vec![
         ("events".to_owned(), as_anna(&["events"]).into_bytes()),
-        ("configuration".to_owned(), as_anna(&["config", "show", "--cluster"]).into_bytes()),
+        ("configuration".to_owned(), as_anna(&["config", "show"]).into_bytes()),
         ("doctor".to_owned(), cli(&at, &[&["doctor"][..], &login].concat()).stdout),
         ("status".to_owned(), as_anna(&["status", "--verbose", "--json"]).into_bytes()),
         ("backup".to_owned(), std::fs::read(&backup).unwrap()),

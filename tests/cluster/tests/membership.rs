@@ -162,7 +162,7 @@ async fn the_cluster_settings_override_those_of_a_node(folder: &Path, cluster: &
     let (code, error) = refused(&cli(&at, &["config", "set", "sharding.shardCount=32"]));
     assert_eq!(code, 2, "{error}");
     assert!(error.contains("the initial number of shards"), "{error}");
-    assert!(ok(&cli(&at, &["config", "show", "--cluster"])).contains("sharding.shardCount"));
+    assert!(ok(&cli(&at, &["config", "show"])).contains("sharding.shardCount"));
     let told = ok(&cli(&at, &["config", "set", "sharding.repairAfter=10min"]));
     assert!(told.contains("5min -> 10min"), "{told}");
 }
