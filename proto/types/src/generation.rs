@@ -8,8 +8,7 @@
 /// The generation of this release. A feature that ships in a later release takes the next number.
 pub const GENERATION: u32 = 15;
 
-/// The generation of release 0.6.0, the oldest that can run beside this one. Senders do not check for its features, so a
-/// cluster serves only once it has reached this generation.
+/// The generation of release 0.6.0, the oldest that can run beside this one. Senders do not check for its features.
 pub const BASELINE_GENERATION: u32 = 14;
 
 /// The next step when a feature is not available yet.

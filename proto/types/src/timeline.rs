@@ -31,7 +31,11 @@ impl ShardMap {
     /// Whether all commits since `since` still exist, and none before it was lost afterwards.
     #[must_use]
     pub fn is_continuous_since(&self, since: Timestamp) -> bool {
-        self.losses.last().is_none_or(|last| since >= last.resumed_at)
+        match self.losses.last().filter(|last| last.accepted_ms == self.timeline()) {
+            Some(last) => since >= last.resumed_at,
+            // Until a control leader has completed its record, a loss has only a time of day.
+            None => since.ms() >= self.timeline(),
+        }
     }
 
     /// The loss because of which the snapshot at `at` may lack commits that it once had. `hash` restricts the question to one

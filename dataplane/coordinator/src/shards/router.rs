@@ -163,7 +163,6 @@ impl Router {
         match &*self.map.borrow() {
             None => Err(forming("no shard map yet")),
             Some(map) if !map.shards.is_formed() => Err(forming("shards have not been placed yet")),
-            Some(map) if map.precedes_baseline() => Err(forming("waiting for a control leader to upgrade the data")),
             Some(map) => Ok(map.clone()),
         }
     }

@@ -382,9 +382,6 @@ impl Replicas {
         let Some(map) = map.filter(|map| map.shards.is_formed()) else {
             return Some("forming: shards have not been placed yet".to_owned());
         };
-        if map.precedes_baseline() {
-            return Some("forming: waiting for a control leader to upgrade the data".to_owned());
-        }
         let own = |shard: &&Shard| shard.replicas.iter().any(|replica| self.is_own(replica));
         let leaderless =
             |shard: &&Shard| self.groups.get(GroupId::shard(shard.id)).is_none_or(|group| group.leader().is_none());

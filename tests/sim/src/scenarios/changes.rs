@@ -123,11 +123,7 @@ pub(super) async fn a_new_shard_key_is_one_put(world: Arc<World>) {
 pub(super) async fn no_feed_continues_across_a_loss_of_data(world: Arc<World>) {
     sleep(RESOLVED).await;
     let before = page(&world, CONTAINER, FeedStart::Now, 0).await.unwrap();
-    world.edit_map(|map| {
-        map.shards.begin_timeline(before.complete.ms());
-        map.shards.record_loss(Vec::new(), before.complete, before.complete.plus_ms(1));
-        map.shards.losses[0].is_repaired = true;
-    });
+    world.edit_map(|map| map.shards.data_lost_ms = Some(before.complete.ms() + 1));
     for start in [FeedStart::After(&before.cursor), FeedStart::Since(before.complete)] {
         assert_eq!(page(&world, CONTAINER, start, 0).await.unwrap_err().code(), Code::TimestampTooOld);
     }

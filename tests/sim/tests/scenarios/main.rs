@@ -43,7 +43,6 @@ mod stalls;
 mod timeouts;
 mod transactions;
 mod unique_indexes;
-mod upgrades;
 mod voters;
 
 use phoenixmldb_sim::history::History;
