@@ -5,7 +5,7 @@ use crate::limits::{
     DISK_PER_WRITE_BUFFER_BYTES, MEMORY_PER_WRITE_BUFFER_BYTES, WRITE_BUFFER_BYTES_MAX, WRITE_BUFFER_BYTES_MIN,
 };
 use procfs_core::process::StatM;
-use procfs_core::{FromRead, Meminfo, ProcessCGroup, ProcessCGroups};
+use procfs_core::{FromRead, ProcessCGroup, ProcessCGroups};
 use std::fs::read_to_string;
 use std::path::Path;
 use std::sync::LazyLock;
@@ -57,7 +57,7 @@ pub fn memory_share(divisor: u64, bytes_max: u64) -> u64 {
 static MEMORY_BYTES: LazyLock<AtomicU64> = LazyLock::new(|| AtomicU64::new(read_memory_bytes().unwrap_or(0)));
 
 fn read_memory_bytes() -> Option<u64> {
-    let machine = Meminfo::from_file("/proc/meminfo").ok().map(|memory| memory.mem_total);
+    let machine = read_to_string("/proc/meminfo").ok().and_then(|text| total_bytes(&text));
     let cgroups = ProcessCGroups::from_file("/proc/self/cgroup").ok();
     let cgroup = cgroups.and_then(|cgroups| cgroup_bytes(Path::new("/sys/fs/cgroup"), &cgroups));
     machine.into_iter().chain(cgroup).min()
@@ -100,6 +100,13 @@ fn cgroup_bytes(mount: &Path, cgroups: &ProcessCGroups) -> Option<u64> {
     cgroups.0.iter().filter_map(limit).min()
 }
 
+/// The machine's memory in bytes. `procfs` rejects a file that lacks any of the usual fields, and the node would then have no limit.
+fn total_bytes(meminfo: &str) -> Option<u64> {
+    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
+    let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
+    Some(kib * 1_024)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -130,6 +137,12 @@ mod tests {
             let parsed = ProcessCGroups::from_read(cgroups.as_bytes()).unwrap();
             assert_eq!(cgroup_bytes(mount.path(), &parsed), expected, "{cgroups}");
         }
+    }
+
+    #[test]
+    fn the_memory_is_read_from_a_meminfo_with_few_fields() {
+        assert_eq!(total_bytes("MemTotal:       16384000 kB\nMemFree:  1 kB\n"), Some(16_384_000 * 1_024));
+        assert_eq!(total_bytes("nothing"), None);
     }
 
     #[test]
