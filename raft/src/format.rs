@@ -88,7 +88,7 @@ pub(crate) mod layout {
     #[derive(Serialize, Deserialize)]
     pub(crate) enum AppendReply {
         Success,
-        /// Never sent.
+        /// Never sent. It keeps the numbers of the following variants on the wire.
         Reserved(Option<LogId>),
         Conflict,
         HigherVote(Vote),

@@ -60,7 +60,7 @@ impl QueryCoordinator {
         Self { coordinator, shared: self.shared.clone() }
     }
 
-    /// As [`Coordinator::for_call`].
+    /// A clone that serves one request, and does only what its caller may do.
     #[must_use]
     pub fn for_call(&self, call: &Call) -> Self {
         self.with(self.coordinator.for_call(call))

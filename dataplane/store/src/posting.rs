@@ -103,7 +103,7 @@ pub enum Mark {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Attachment {
-    /// See [`crate::migrations`].
+    /// Written only when old logs are replayed; [`crate::migrations`] has the reason.
     Cover = 0xF0,
     /// The [`Postings`] that index builds have added.
     Backfill = 0xF1,
