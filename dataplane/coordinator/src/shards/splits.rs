@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Repeats an attempt for as long as it meets shards that have been split.
-pub(crate) async fn follow_splits<T, Fut>(attempt: impl Fn() -> Fut) -> Result<T, CoordinatorError>
+pub async fn follow_splits<T, Fut>(attempt: impl Fn() -> Fut) -> Result<T, CoordinatorError>
 where
     Fut: Future<Output = Result<T, CoordinatorError>>,
 {
