@@ -14,12 +14,13 @@ use crate::error::storage_fault;
 use crate::limits::{SNAPSHOT_CHUNKS_BUFFERED_MAX, SNAPSHOT_WRITE_REST_PERCENT};
 use bytes::Bytes;
 use phoenixmldb_executor::{RunningInstall, StateChanges};
+use phoenixmldb_raft::durable_file::sync_parent;
 use phoenixmldb_raft::{SnapshotReader, StateFault, lower_priority};
 use phoenixmldb_shard::snapshot::{self, SnapshotCursor};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::{Batch, Cf, Kv};
 use phoenixmldb_types::ShardId;
-use phoenixmldb_types::files::{replace_with, sync_entry};
+use phoenixmldb_types::files::replace_with;
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
@@ -154,7 +155,7 @@ impl SnapshotInstaller {
             write_frame(&mut file, &[])?;
             file.into_inner()?.sync_all()
         });
-        saved.and_then(|()| sync_entry(&ready)).map_err(|error| error.downcast().unwrap_or_else(failed))
+        saved.and_then(|()| sync_parent(&ready)).map_err(|error| error.downcast().unwrap_or_else(failed))
     }
 
     /// Installs the saved file. Idempotent, so that it can be repeated after a crash.

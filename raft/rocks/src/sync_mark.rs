@@ -9,7 +9,7 @@
 //! a power failure.
 
 use phoenixmldb_raft::disk_calls::timed;
-use phoenixmldb_types::files::sync_entry;
+use phoenixmldb_raft::durable_file::sync_parent;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -53,7 +53,7 @@ pub(crate) fn store(database: &Path, number: u64) -> io::Result<File> {
         file.write_all_at(&encode(number), 0)?;
         file.set_len(size_of::<u128>() as u64)?;
         file.sync_all()?;
-        sync_entry(&path).map(|()| file)
+        sync_parent(&path).map(|()| file)
     };
     store().map_err(|error| named(&path, &error))
 }
