@@ -90,7 +90,7 @@ impl Stage<'_> {
         Ok(())
     }
 
-    /// Has the cluster move replicas and leaderships until the nodes are even.
+    /// Has the cluster move replicas and leaders until the nodes are even.
     pub(crate) async fn even_out(&self) -> Result<(), DrillError> {
         let look = RebalanceRequest { dry_run: true, ..RebalanceRequest::default() };
         loop {

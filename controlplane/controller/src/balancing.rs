@@ -84,7 +84,7 @@ impl Balancer<'_> {
         self.heartbeats.health(node, self.now)
     }
 
-    /// Nodes that can take replicas and leaderships.
+    /// Nodes that can take replicas and leaders.
     fn nodes(&self) -> Vec<PlacementNode> {
         let in_service = self.state.staying().filter(|node| !self.state.is_in_maintenance(&node.name));
         let healthy = in_service.filter(|node| self.health(&node.name) == Health::Healthy);

@@ -158,7 +158,7 @@ impl Cluster {
         self.balance().view
     }
 
-    /// Replicas and preferred leaderships of each node.
+    /// Replicas and preferred leaders of each node.
     fn load(&self) -> Vec<(usize, usize)> {
         let shards = &self.state.shards.shards;
         let replicas = |name: &NodeName| {

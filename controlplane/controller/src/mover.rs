@@ -43,7 +43,7 @@ impl Controller {
         }
     }
 
-    /// Moves replicas and leaderships until the nodes are even, or pauses or resumes that. Returns what is left to do.
+    /// Moves replicas and leaders until the nodes are even, or pauses or resumes that. Returns what is left to do.
     ///
     /// Errors: an operator has paused it; a replica is missing, or a node is being removed, which comes first.
     #[boxed]

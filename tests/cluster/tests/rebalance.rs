@@ -16,7 +16,7 @@ fn join(folder: &Path, cluster: &mut LocalCluster, name: &str) {
     cluster.nodes.push(node);
 }
 
-/// Replicas and leaderships of each node.
+/// Replicas and leaders of each node.
 fn load(cluster: &ClusterSnapshot) -> Vec<(u32, u32)> {
     cluster.nodes.iter().map(|node| (node.shard_copies, node.shard_leaders)).collect()
 }

@@ -1,4 +1,4 @@
-//! `rebalance`: moves replicas and leaderships until the nodes are even, or shows what would move, and why.
+//! `rebalance`: moves replicas and leaders until the nodes are even, or shows what would move, and why.
 
 use crate::cluster::{POLL, snapshot};
 use crate::command::Command;
