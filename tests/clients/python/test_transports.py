@@ -5,14 +5,14 @@ import io
 from collections.abc import Callable
 from pathlib import Path
 
-import httpcore2
 import pytest
 
 import phoenixmldb
 from harness import Cluster, ScriptedNodes, wait_until
 from phoenixmldb import AsyncClient, Client, Content
 from phoenixmldb._asyncio_transport import AsyncioTransport
-from phoenixmldb._http import Exchange, connection_failure
+from phoenixmldb._http import Exchange
+from phoenixmldb._retry import ConnectTimeout
 
 LARGE = b"<a>" + b"x" * (3 << 20) + b"</a>"
 
@@ -199,7 +199,7 @@ def test_the_connect_timeout_grows_while_connections_time_out(monkeypatch: pytes
 
     async def connect_slowly(_: object, exchange: Exchange) -> None:
         timeouts.append(exchange.connect_timeout_s)
-        raise connection_failure(httpcore2.ConnectTimeout())
+        raise ConnectTimeout
 
     monkeypatch.setattr(AsyncioTransport, "send", connect_slowly)
     with ScriptedNodes({}) as nodes, pytest.raises(phoenixmldb.Unavailable):

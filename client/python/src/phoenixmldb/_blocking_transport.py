@@ -2,28 +2,26 @@
 
 import contextlib
 import math
+import socket
 import ssl
 import threading
 import time
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
-from contextvars import ContextVar
 from typing import Any, TypeVar
-
-import httpcore2
 
 from . import _limits as limits
 from ._content import Upload
-from ._http import NETWORK_ERRORS, Exchange, Job, Response, Transport, connection_failure, health_request, silence
+from ._http import Exchange, Job, Response, Transport, health_head, silence
 from ._options import Address
+from ._retry import ConnectionFailure, ConnectTimeout, ResponseTimeout
+from ._wire import CLOSED, Channel, Pool, connect_failure
 
+A = TypeVar("A")
 T = TypeVar("T")
 
 # After a failed health check, the socket gets one more chance, because the response may have arrived meanwhile.
 _LAST_CHANCE_S = 0.001
-
-# When this thread's current operation must end. The library's timeouts start again with every read and write.
-_deadline: ContextVar[float] = ContextVar("deadline")
 
 
 def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:
@@ -36,57 +34,65 @@ def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:
     raise AssertionError("a coroutine of the blocking transport was suspended")
 
 
-class _WatchedStream(httpcore2.NetworkStream):
+class _Channel(Channel):
     """A socket that checks its node's health whenever it has been blocked for a while."""
 
-    def __init__(self, stream: httpcore2.NetworkStream, node: "_Node") -> None:
-        self._stream = stream
+    def __init__(self, connected: socket.socket, node: "_Node | None") -> None:
+        """A channel without a node makes no health checks."""
+        super().__init__()
+        self._socket = connected
         self._node = node
+        self.descriptor = connected.fileno()
+        self.deadline = -math.inf
+        """When the current operation must end. The timeout of a socket starts again with every read and write."""
 
-    def _wait_for(self, operation: Callable[[float], T]) -> T:
-        deadline = _deadline.get()
-        while (remaining_s := deadline - time.monotonic()) > 0:
-            with contextlib.suppress(TimeoutError, httpcore2.ReadTimeout):
-                return operation(min(limits.SILENCE_S, remaining_s))
-            if remaining_s > limits.SILENCE_S and not self._node.is_alive():
-                with contextlib.suppress(TimeoutError, httpcore2.ReadTimeout):
-                    return operation(_LAST_CHANCE_S)
+    def _wait_for(self, operation: Callable[[A], T], argument: A) -> T:
+        while (remaining_s := self.deadline - time.monotonic()) > 0:
+            # Setting the timeout is a system call.
+            if (wait_s := min(limits.SILENCE_S, remaining_s)) != self._socket.gettimeout():
+                self._socket.settimeout(wait_s)
+            try:
+                return operation(argument)
+            except TimeoutError:
+                pass
+            if remaining_s > limits.SILENCE_S and self._node and not self._node.is_alive():
+                self._socket.settimeout(_LAST_CHANCE_S)
+                with contextlib.suppress(TimeoutError):
+                    return operation(argument)
                 raise silence()
-        raise httpcore2.ReadTimeout
+        raise ResponseTimeout
 
-    def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
-        data = self._wait_for(lambda wait_s: self._stream.read(max_bytes, wait_s))
-        self._node.heard_at = time.monotonic()
-        return data
-
-    def write(self, buffer: bytes, timeout: float | None = None) -> None:
-        # The library's write cannot be resumed after a timeout, because it does not tell how much it has sent.
-        socket = self._stream.get_extra_info("socket")
-        unsent = memoryview(buffer)
-
-        def send(wait_s: float) -> int:
-            socket.settimeout(wait_s)
-            return int(socket.send(unsent))
-
+    async def write(self, data: bytes) -> None:
+        # sendall cannot be resumed after a timeout, because it does not tell how much it has sent.
+        unsent = memoryview(data)
         try:
-            while unsent:
-                unsent = unsent[self._wait_for(send) :]
+            while unsent and self.is_writable:
+                unsent = unsent[self._wait_for(self._socket.send, unsent) :]
+        except OSError:
+            self.is_writable = False
+
+    async def receive(self) -> None:
+        try:
+            data = self._wait_for(self._socket.recv, limits.RECEIVE_BYTES)
         except OSError as error:
-            raise httpcore2.WriteError(error) from error
+            raise ConnectionFailure(str(error) or CLOSED) from error
+        if self._node:
+            self._node.heard_at = time.monotonic()
+        if data:
+            self.incoming.feed(data)
+        else:
+            self.incoming.feed_eof()
+
+    async def receive_by(self, deadline: float, health_timeout_s: float) -> None:
+        self.deadline = deadline
+        await self.receive()
 
     def close(self) -> None:
-        self._stream.close()
-
-    def start_tls(
-        self, ssl_context: ssl.SSLContext, server_hostname: str | None = None, timeout: float | None = None
-    ) -> httpcore2.NetworkStream:
-        return _WatchedStream(self._stream.start_tls(ssl_context, server_hostname, timeout), self._node)
-
-    def get_extra_info(self, info: str) -> Any:
-        return self._stream.get_extra_info(info)
+        super().close()
+        self._socket.close()
 
 
-class _Node(httpcore2.SyncBackend):
+class _Node:
     """The connections to one node."""
 
     def __init__(self, address: Address, ssl_context: ssl.SSLContext | None, health_timeout_s: float) -> None:
@@ -94,40 +100,32 @@ class _Node(httpcore2.SyncBackend):
         self._ssl_context = ssl_context
         self._health_timeout_s = health_timeout_s
         self.heard_at = -math.inf
-        self.pool = httpcore2.ConnectionPool(
-            ssl_context, max_connections=None, keepalive_expiry=limits.IDLE_CONNECTION_S, network_backend=self
-        )
+        self.pool = Pool[_Channel]()
 
-    def connect_tcp(self, *arguments: Any, **options: Any) -> httpcore2.NetworkStream:
-        return _WatchedStream(super().connect_tcp(*arguments, **options), self)
+    def connect(self, timeout_s: float) -> socket.socket:
+        try:
+            with contextlib.ExitStack() as on_failure:
+                address = (self._address.host, self._address.port)
+                connected = on_failure.enter_context(socket.create_connection(address, timeout_s))
+                connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)
+                if self._ssl_context:
+                    connected = self._ssl_context.wrap_socket(connected, server_hostname=self._address.host)
+                on_failure.pop_all()
+                return connected
+        except OSError as error:
+            raise connect_failure(error) from error
 
     def is_alive(self) -> bool:
         if time.monotonic() - self.heard_at < limits.SILENCE_S:
             return True
         try:
-            with httpcore2.ConnectionPool(self._ssl_context) as pool:
-                pool.handle_request(health_request(self._address, self._health_timeout_s)).close()
-        except NETWORK_ERRORS as error:
+            with contextlib.closing(_Channel(self.connect(self._health_timeout_s), None)) as channel:
+                channel.deadline = time.monotonic() + self._health_timeout_s
+                run_blocking(channel.request(health_head(self._address), b""))
+        except ConnectionFailure as failure:
             # A node that refuses connections may be finishing its requests before it stops.
-            return not isinstance(error, httpcore2.TimeoutException)
+            return not isinstance(failure, ConnectTimeout | ResponseTimeout)
         return True
-
-
-class _Response(Response):
-    def __init__(self, exchange: Exchange, response: httpcore2.Response) -> None:
-        super().__init__(exchange, response)
-        self._response = response
-        self._chunks = response.iter_stream()
-
-    async def read_chunk(self) -> bytes:
-        _deadline.set(self._chunk_deadline())
-        try:
-            return next(filter(None, self._chunks), b"")
-        except NETWORK_ERRORS as error:
-            raise connection_failure(error) from error
-
-    async def close(self) -> None:
-        self._response.close()
 
 
 class _Thread(Job[T]):
@@ -158,15 +156,20 @@ class BlockingTransport(Transport):
         node = self._nodes.get(key) or self._nodes.setdefault(
             key, _Node(exchange.node, self._ssl_context, exchange.health_timeout_s)
         )
-        body = exchange.request.body
-        content: bytes | Iterable[bytes] | None = iter(body.read, b"") if isinstance(body, Upload) else body
-        timeouts = {"connect": min(exchange.connect_timeout_s, exchange.remaining_s)}
-        _deadline.set(exchange.deadline)
+        head, body = exchange.head(), exchange.request.body
+        if (channel := node.pool.take()) is None:
+            connected = node.connect(min(exchange.connect_timeout_s, exchange.remaining_s))
+            channel = node.pool.add(_Channel(connected, node))
+        channel.deadline = exchange.deadline
         try:
-            response = node.pool.handle_request(exchange.build(content, timeouts))
-        except NETWORK_ERRORS as error:
-            raise connection_failure(error) from error
-        return _Response(exchange, response)
+            if isinstance(body, Upload):
+                await channel.upload(head, lambda: self.offload(body.read), body.size)
+            else:
+                await channel.request(head, body or b"")
+        except BaseException:
+            node.pool.discard(channel)
+            raise
+        return Response(exchange, node.pool, channel)
 
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)  # noqa: ASYNC251

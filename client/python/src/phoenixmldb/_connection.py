@@ -186,7 +186,7 @@ class Connection:
             return result
         finally:
             if not is_kept:
-                await response.close()
+                response.close()
 
     async def _accept(self, exchange: Exchange, response: Response) -> None:
         """Notes the cluster that the response names, and raises unless the response is a success."""
@@ -214,7 +214,7 @@ class Connection:
             await self._accept(exchange, response)
             return json_object(await response.read(limits.TOPOLOGY_BYTES_MAX))
         finally:
-            await response.close()
+            response.close()
 
     async def _check(self, choice: Choice, is_suspect: bool, deadline: float, connect_timeout_s: float) -> str:
         """Raises unless the node may get a request. Returns the incarnation that the request is meant for."""
@@ -244,7 +244,7 @@ class Connection:
             await response.read(limits.ERROR_BODY_BYTES_MAX)
             return _incarnation(response.headers.get(_CLUSTER_HEADER.lower()))
         finally:
-            await response.close()
+            response.close()
 
     async def _discover(self, node: Address, deadline: float) -> None:
         nodes = self._state.nodes

@@ -259,7 +259,7 @@ class AsyncDocumentReader:
     async def __aexit__(self, *_: object) -> None:
         if (response := self._response) is not None:
             self._response = None
-            await response.close()
+            response.close()
 
     def __aiter__(self) -> Self:
         return self

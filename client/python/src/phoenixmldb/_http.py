@@ -5,25 +5,21 @@ transport never suspends, so `run_blocking` completes the same coroutines withou
 """
 
 import json
-import ssl
 import time
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterable, Callable, Coroutine, Iterable, Mapping
+from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Generic, Literal, TypeVar
 from urllib.parse import quote, urlencode
 
-import httpcore2
-
 from . import _limits as limits
 from ._content import Upload
 from ._options import Address
-from ._retry import ConnectionFailure, ConnectTimeout, Effect
+from ._retry import ConnectionFailure, Effect, ResponseTimeout
+from ._wire import CLOSED, Channel, Pool, encode_head
 from .errors import PhoenixmlError
 
 T = TypeVar("T")
-
-NETWORK_ERRORS = (httpcore2.NetworkError, httpcore2.TimeoutException, httpcore2.RemoteProtocolError, ssl.SSLError)
 
 
 @dataclass(frozen=True)
@@ -82,73 +78,65 @@ class Exchange:
     def health_timeout_s(self) -> float:
         return limits.UPLOAD_HEALTH_TIMEOUT_S if self.request.is_upload else limits.HEALTH_TIMEOUT_S
 
-    def build(
-        self, content: bytes | Iterable[bytes] | AsyncIterable[bytes] | None, timeouts: Mapping[str, float]
-    ) -> httpcore2.Request:
-        headers = {"Host": str(self.node), **self.headers, **self.request.headers}
-        body = self.request.body
-        if body is not None or self.request.method != "GET":
-            size = body.size if isinstance(body, Upload) else len(body or b"")
+    def head(self) -> bytes:
+        request = self.request
+        headers = {"Host": str(self.node), **self.headers, **request.headers}
+        if request.body is not None or request.method != "GET":
+            size = request.body.size if isinstance(request.body, Upload) else len(request.body or b"")
             headers |= {"Transfer-Encoding": "chunked"} if size is None else {"Content-Length": str(size)}
-        url = _url(self.node, self.request.target())
-        extensions = {"timeout": timeouts}
-        return httpcore2.Request(
-            self.request.method, url, headers=[*headers.items()], content=content, extensions=extensions
-        )
+        return encode_head(request.method, self.node.path + request.target(), headers)
 
 
-def _url(node: Address, target: str) -> httpcore2.URL:
-    return httpcore2.URL(scheme=node.scheme, host=node.host, port=node.port, target=node.path + target)
-
-
-def health_request(node: Address, timeout_s: float) -> httpcore2.Request:
-    timeouts = dict.fromkeys(("connect", "read", "write"), timeout_s)
-    headers = [("Host", str(node))]
-    return httpcore2.Request("GET", _url(node, "/health"), headers=headers, extensions={"timeout": timeouts})
-
-
-def connection_failure(error: Exception) -> ConnectionFailure:
-    if isinstance(error, httpcore2.ConnectTimeout):
-        return ConnectTimeout()
-    if isinstance(error, httpcore2.TimeoutException):
-        return ConnectionFailure("timed out")
-    reason = str(error) or "the connection was closed"
-    return ConnectionFailure(reason, may_have_arrived=not isinstance(error, httpcore2.ConnectError))
+def health_head(node: Address) -> bytes:
+    return encode_head("GET", f"{node.path}/health", {"Host": str(node)})
 
 
 def silence() -> ConnectionFailure:
     return ConnectionFailure("the node is silent and fails its health check", is_silence=True)
 
 
-class Response(ABC):
+class Response:
     """A response whose body has not been read yet. Reading raises ConnectionFailure if the body is cut off."""
 
-    def __init__(self, exchange: Exchange, response: httpcore2.Response) -> None:
+    def __init__(self, exchange: Exchange, pool: Pool[Any], channel: Channel) -> None:
         self.node = exchange.node
-        self._deadline = exchange.deadline
+        self._exchange = exchange
         self._idle_timeout_s: float | None = None
-        self.status = response.status
-        self.headers = {name.decode("latin-1").lower(): value.decode("latin-1") for name, value in response.headers}
+        self._pool = pool
+        self._channel: Channel | None = channel
+        self.status = channel.incoming.status
+        self.headers = channel.incoming.headers
         self.media_type = self.headers.get("content-type", "").partition(";")[0].strip()
 
     def outlive_call(self, idle_timeout_s: float) -> None:
         """Replaces the deadline with a limit on each pause, for a body that the application reads at its own pace."""
         self._idle_timeout_s = idle_timeout_s
 
-    def _chunk_deadline(self) -> float:
-        now = time.monotonic()
-        if self._idle_timeout_s is not None:
-            return now + self._idle_timeout_s
-        if now >= self._deadline:
-            raise ConnectionFailure("timed out")
-        return self._deadline
-
-    @abstractmethod
     async def read_chunk(self) -> bytes:
         """Returns the next part of the body, or nothing at its end."""
+        idle_timeout_s = self._idle_timeout_s
+        deadline = self._exchange.deadline if idle_timeout_s is None else time.monotonic() + idle_timeout_s
+        while self._channel is not None:
+            incoming = self._channel.incoming
+            if incoming.chunks or incoming.is_complete:
+                chunk = b"".join(incoming.chunks)
+                incoming.chunks.clear()
+                return chunk
+            try:
+                if incoming.failure:
+                    raise ConnectionFailure(incoming.failure)
+                if time.monotonic() >= deadline:
+                    raise ResponseTimeout
+                await self._channel.receive_by(deadline, self._exchange.health_timeout_s)
+            except BaseException:
+                self.close()
+                raise
+        raise ConnectionFailure(CLOSED)
 
-    @abstractmethod
-    async def close(self) -> None: ...
+    def close(self) -> None:
+        channel, self._channel = self._channel, None
+        if channel is not None:
+            self._pool.release(channel)
 
     async def read(self, limit_bytes: float = float("inf")) -> bytes:
         chunks = []

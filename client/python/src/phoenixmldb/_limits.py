@@ -7,6 +7,9 @@ TIMEOUT_MAX_S = 600.0
 # Covers the TCP handshake, and separately the TLS handshake, to another continent.
 CONNECT_TIMEOUT_DEFAULT_S = 1.0
 
+# If a name has several addresses, the asyncio client tries the next one after this long, as RFC 8305 recommends.
+NEXT_ADDRESS_DELAY_S = 0.25
+
 # With the default retries, a call to unreachable nodes still fails well before its deadline.
 CONNECT_TIMEOUT_FACTOR_MAX = 4
 
@@ -77,6 +80,12 @@ BATCHES_IN_FLIGHT_MAX = 4
 
 # A node accepts 16 KiB of headers, and may reset the connection beyond that. The rest is for the other headers.
 METADATA_HEADER_BYTES_MAX = 12 << 10
+
+# Far above the headers of a node, whose longest one holds metadata. An unverified address may lead to any server.
+HEADER_BYTES_MAX = 100 << 10
+
+# The most that one read takes from a socket.
+RECEIVE_BYTES = 64 << 10
 
 # An error page of a proxy is read only this far.
 ERROR_BODY_BYTES_MAX = 1 << 20

@@ -12,8 +12,6 @@ from pathlib import Path
 from typing import Any, TypedDict, cast
 from urllib.parse import urlsplit
 
-import httpcore2
-
 from . import _limits as limits
 
 PORT_DEFAULT = 5432
@@ -57,6 +55,8 @@ class Address:
             if url.scheme not in ("http", "https") or not url.hostname or url.query or (url.path and not is_url):
                 raise ValueError(text)
             if not re.fullmatch(r"[!-~]+", host := url.hostname.encode("idna").decode()):
+                raise ValueError(text)
+            if not re.fullmatch(r"[!-~]*", url.path):
                 raise ValueError(text)
             default_port = {"http": 80, "https": 443}[url.scheme] if is_url else port
             return cls(url.scheme, host, url.port or default_port, url.path.rstrip("/"))
@@ -126,9 +126,10 @@ class Settings:
         if not self.uses_tls:
             return None
         try:
-            context = ssl.create_default_context(cafile=self._ca) if self._ca else httpcore2.default_ssl_context()
+            context = ssl.create_default_context(cafile=self._ca) if self._ca else _system_ssl_context()
         except OSError as error:
             raise ValueError(f"cannot read PEM certificates from {self._ca}: {error}") from error
+        context.set_alpn_protocols(["http/1.1"])
         if self._skips_verification:
             context.check_hostname = False
             context.verify_mode = ssl.CERT_NONE
@@ -138,6 +139,13 @@ class Settings:
             except OSError as error:
                 raise ValueError(f"cannot load the certificate {self._certificate} and its key: {error}") from error
         return context
+
+
+def _system_ssl_context() -> ssl.SSLContext:
+    """The standard library does not find the certificates of every system. The import is slow, and rarely needed."""
+    import httpcore2
+
+    return httpcore2.default_ssl_context()
 
 
 def checked_timeout(name: str, seconds: float) -> float:
@@ -153,7 +161,6 @@ def _authorization(options: ClientOptions) -> str | None:
         case str(user), str(password), None:
             return "Basic " + base64.b64encode(f"{user.strip()}:{password}".encode()).decode()
         case None, None, str(key):
-            # The HTTP library would quote an invalid header value in its exception.
             if not re.fullmatch(r"[!-~]+", key.strip()):
                 raise ValueError("the API key is empty, or contains spaces or non-ASCII characters")
             return f"Bearer {key.strip()}"

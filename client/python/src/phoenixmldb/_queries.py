@@ -193,7 +193,7 @@ class AsyncResultStream:
     async def __aexit__(self, *_: object) -> None:
         if (lines := self._lines) is not None:
             self._lines = None
-            await lines.response.close()
+            lines.response.close()
 
     def __aiter__(self) -> Self:
         return self

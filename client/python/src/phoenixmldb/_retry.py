@@ -46,6 +46,11 @@ class ConnectTimeout(ConnectionFailure):
         super().__init__("the connection attempt timed out", may_have_arrived=False)
 
 
+class ResponseTimeout(ConnectionFailure):
+    def __init__(self) -> None:
+        super().__init__("timed out")
+
+
 class NodeSkipped(ConnectionFailure):
     """A node failed the check that precedes a request, or refused the request as meant for another cluster."""
 
