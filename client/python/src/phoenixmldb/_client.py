@@ -1,6 +1,5 @@
 """The asyncio client. The blocking client wraps it with another transport."""
 
-import dataclasses
 import json
 import os
 from collections.abc import Awaitable, Callable, Sequence
@@ -205,7 +204,7 @@ class AsyncClient:
 
         If no reachable node has a quorum, the result is stale, and has ``summary.stale_ms``.
         """
-        request = dataclasses.replace(query_request("query", query, variables, options), default_consistency="auto")
+        request = query_request("query", query, variables, options, may_fall_back=True)
         result = await self._connection.call(request, receive_result)
         result._has_fallen_back = result.summary.stale_ms is not None and options.get("consistency") != "stale"
         return result

@@ -27,6 +27,7 @@ _HEALTH = Request("GET", "/health")
 _TOPOLOGY = Request("GET", "/v1/topology")
 
 _CLUSTER_HEADER = "Phoenixml-Cluster"
+_HEADER_TOKEN = re.compile(r"[!-~]+")
 _ANONYMOUS_HEADERS = {"User-Agent": "phoenixmldb-python", "Accept-Encoding": "identity"}
 
 # A node that answers with one of these would not tell the topology either.
@@ -93,7 +94,7 @@ class Connection:
         timeout_s = request.timeout_s or (limits.TIMEOUT_MAX_S if request.is_upload else self.settings.timeout_s)
         if timeout_s != limits.TIMEOUT_DEFAULT_S:
             parameters = {"timeout": f"{round(timeout_s * 1000)}ms", **request.parameters}
-            request = dataclasses.replace(request, parameters=parameters)
+            request = request._replace(parameters=parameters)
         in_transaction = "transaction" in request.parameters or request.path.startswith(_TRANSACTIONS)
         has_choice = in_transaction or request.parameters.get("consistency") is not None
         if request.default_consistency and not has_choice:
@@ -126,7 +127,7 @@ class Connection:
                     if write_id:
                         headers["Phoenixml-Write-Id"] = write_id()
                     exchange = Exchange(node, request, headers, deadline, connect_timeout_s)
-                    return await self._attempt(exchange, receive, timeout_s if keeps_response else None)
+                    return await self._attempt(state, exchange, receive, timeout_s if keeps_response else None)
                 except ConnectionFailure as failure:
                     if not isinstance(failure, ForeignNode):
                         state.nodes.failed(node, time.monotonic())
@@ -135,7 +136,7 @@ class Connection:
                 except PhoenixmlError as error:
                     state.nodes.answered(node)
                     if error.code not in _PREVENTS_DISCOVERY:
-                        await self._discover(node, deadline)
+                        await self._discover(state.nodes, node, deadline)
                     if request.advise and (advice := request.advise(error)):
                         error.help = f"{advice}; otherwise, {error.help}" if error.help else advice
                     cause = error
@@ -170,16 +171,20 @@ class Connection:
         return _ANONYMOUS_HEADERS | self._credentials | ({_CLUSTER_HEADER: incarnation} if incarnation else {})
 
     async def _attempt(
-        self, exchange: Exchange, receive: Callable[[Response], Awaitable[T]], idle_timeout_s: float | None
+        self,
+        state: _ProcessState,
+        exchange: Exchange,
+        receive: Callable[[Response], Awaitable[T]],
+        idle_timeout_s: float | None,
     ) -> T:
         """With `idle_timeout_s`, the response stays open after a success."""
-        response = await self.transport.send(exchange)
+        response = await state.transport.send(exchange)
         is_kept = False
         try:
-            await self._accept(exchange, response)
+            await self._accept(state.nodes, exchange, response)
             result = await receive(response)
-            self._state.nodes.answered(exchange.node)
-            await self._discover(exchange.node, exchange.deadline)
+            state.nodes.answered(exchange.node)
+            await self._discover(state.nodes, exchange.node, exchange.deadline)
             if idle_timeout_s is not None:
                 response.outlive_call(idle_timeout_s)
                 is_kept = True
@@ -188,9 +193,8 @@ class Connection:
             if not is_kept:
                 response.close()
 
-    async def _accept(self, exchange: Exchange, response: Response) -> None:
+    async def _accept(self, nodes: Nodes, exchange: Exchange, response: Response) -> None:
         """Notes the cluster that the response names, and raises unless the response is a success."""
-        nodes = self._state.nodes
         # A node sends neither header.
         self._is_proxied |= "server" in response.headers or "via" in response.headers
         named = _incarnation(response.headers.get(_CLUSTER_HEADER.lower()))
@@ -211,7 +215,7 @@ class Connection:
         exchange = Exchange(node, request, headers, deadline, self.settings.connect_timeout_s)
         response = await self.transport.send(exchange)
         try:
-            await self._accept(exchange, response)
+            await self._accept(self._state.nodes, exchange, response)
             return json_object(await response.read(limits.TOPOLOGY_BYTES_MAX))
         finally:
             response.close()
@@ -246,8 +250,7 @@ class Connection:
         finally:
             response.close()
 
-    async def _discover(self, node: Address, deadline: float) -> None:
-        nodes = self._state.nodes
+    async def _discover(self, nodes: Nodes, node: Address, deadline: float) -> None:
         now = time.monotonic()
         if now >= deadline or not nodes.claim_discovery(now):
             return
@@ -279,7 +282,7 @@ class Connection:
 
 def _incarnation(named: object) -> str:
     """Returns an empty string for a value that cannot be sent back in a header."""
-    return named if isinstance(named, str) and re.fullmatch(r"[!-~]+", named) else ""
+    return named if isinstance(named, str) and _HEADER_TOKEN.fullmatch(named) else ""
 
 
 async def _raise_for_status(request: Request, response: Response) -> None:

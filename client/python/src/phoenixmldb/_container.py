@@ -1,7 +1,6 @@
 """The documents and indexes of one container."""
 
 import builtins
-import dataclasses
 import json
 import shlex
 import time
@@ -143,8 +142,7 @@ class AsyncContainer:
         """Returns a context manager that reads a document in constant memory."""
         request = documents.read_request(self.name, "documents", name, options)
         # The client's timeout limits each pause, but the whole transfer may take longer.
-        parameters = {**request.parameters, "timeout": f"{limits.TIMEOUT_MAX_S:g}s"}
-        request = dataclasses.replace(request, parameters=parameters)
+        request = request.with_parameters(timeout=f"{limits.TIMEOUT_MAX_S:g}s")
 
         async def receive(response: Response) -> tuple[Response, DocumentInfo]:
             return response, documents.info_of(self.name, name, response)
@@ -224,7 +222,7 @@ class AsyncContainer:
                 yield parse_document_version(members)
             if not page["more"]:
                 return
-            request = dataclasses.replace(request, parameters={"before": page["versions"][-1]["version"]})
+            request = request._replace(parameters={"before": page["versions"][-1]["version"]})
 
     async def revert(self, name: str, version: int, *, if_version: int | None = None) -> int:
         """Stores an earlier version again, with its metadata and media type, and returns the new version.

@@ -1,6 +1,5 @@
 """Requests for documents and their metadata, shared by containers and transactions."""
 
-import dataclasses
 import functools
 import json
 import mimetypes
@@ -16,7 +15,7 @@ from ._http import Request, Response, Transport, json_object
 from ._retry import ConnectionFailure, Effect, unreachable
 from ._values import named_json_text
 from .errors import InvalidArgument, PhoenixmlError, TooLarge, parse_violations
-from .models import Consistency, Document, DocumentInfo, PatchResult, parse_document_info
+from .models import Consistency, Document, DocumentInfo, PatchResult, document_info_fields, parse_document_info
 
 T = TypeVar("T")
 
@@ -59,7 +58,9 @@ def _path(container: str, resource: str, name: str) -> str:
     return f"{container_path(container)}/{resource}/{segment('document', name, safe='/')}"
 
 
-def read_request(container: str, resource: str, name: str, options: Mapping[str, object]) -> Request:
+def read_request(
+    container: str, resource: str, name: str, options: Mapping[str, object], *, may_fall_back: bool = False
+) -> Request:
     if unknown := sorted(options.keys() - ReadOptions.__optional_keys__):
         raise TypeError(f"unknown option {unknown[0]!r}; valid options: {', '.join(ReadOptions.__annotations__)}")
     parameters = {"shardKey" if option == "shard_key" else option: value for option, value in options.items()}
@@ -68,7 +69,7 @@ def read_request(container: str, resource: str, name: str, options: Mapping[str,
         _path(container, resource, name),
         parameters=parameters,
         document=(container, name),
-        default_consistency=None if resource == "history" else "strong",
+        default_consistency="auto" if may_fall_back else None if resource == "history" else "strong",
     )
 
 
@@ -94,9 +95,12 @@ def _metadata_header(metadata: Mapping[str, str]) -> str:
     return header
 
 
+def _info_members(container: str, name: str, response: Response) -> dict[str, Any]:
+    return {"container": container, "name": name, **json_object(response.headers.get("phoenixml-document", ""))}
+
+
 def info_of(container: str, name: str, response: Response) -> DocumentInfo:
-    members = json_object(response.headers.get("phoenixml-document", "").encode())
-    return parse_document_info({"container": container, "name": name, **members})
+    return parse_document_info(_info_members(container, name, response))
 
 
 async def get(
@@ -104,14 +108,14 @@ async def get(
 ) -> Document:
     """Reads a document. In a transaction, which has its own snapshot, the options are None."""
 
-    async def receive(response: Response) -> tuple[Response, DocumentInfo, bytes]:
-        return response, info_of(container, name, response), await response.read()
+    async def receive(response: Response) -> tuple[Response, dict[str, Any], bytes]:
+        return response, _info_members(container, name, response), await response.read()
 
-    request = dataclasses.replace(read_request(container, "documents", name, options or {}), default_consistency="auto")
+    request = read_request(container, "documents", name, options or {}, may_fall_back=True)
     if for_update:
-        request = dataclasses.replace(request, parameters={**request.parameters, "forUpdate": True})
-    response, info, content = await scope.call(request, receive)
-    metadata = json.loads(response.headers.get("phoenixml-metadata", "{}"))
+        request = request.with_parameters(forUpdate=True)
+    response, members, content = await scope.call(request, receive)
+    metadata = json.loads(text) if (text := response.headers.get("phoenixml-metadata")) else {}
     stale_ms = response.headers.get("phoenixml-stale-ms")
     if "phoenixml-metadata-omitted" in response.headers:
         same_snapshot = {} if options is None else {**options, "at": response.headers.get("phoenixml-read-timestamp")}
@@ -120,8 +124,8 @@ async def get(
         metadata = await get_metadata(scope, container, name, same_snapshot)
     is_json = response.media_type.endswith(("/json", "+json"))
     return Document(
-        **vars(info),
-        format="binary" if info.media_type else "json" if is_json else "xml",
+        **document_info_fields(members),
+        format="binary" if members.get("mediaType") else "json" if is_json else "xml",
         metadata=metadata,
         stale_ms=None if stale_ms is None else int(stale_ms),
         content=content,

@@ -8,9 +8,10 @@ import json
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Mapping
-from dataclasses import dataclass, field, replace
-from typing import Any, Generic, Literal, TypeVar
-from urllib.parse import quote, urlencode
+from dataclasses import dataclass
+from types import MappingProxyType
+from typing import Any, Generic, Literal, NamedTuple, TypeVar
+from urllib.parse import quote
 
 from . import _limits as limits
 from ._content import Upload
@@ -22,14 +23,13 @@ from .errors import PhoenixmlError
 T = TypeVar("T")
 
 
-@dataclass(frozen=True)
-class Request:
+class Request(NamedTuple):
     method: str
     path: str
     effect: Effect = Effect.READ
-    parameters: Mapping[str, object] = field(default_factory=dict)
+    parameters: Mapping[str, object] = MappingProxyType({})
     """URL parameters; None and False are omitted."""
-    headers: Mapping[str, str] = field(default_factory=dict)
+    headers: Mapping[str, str] = MappingProxyType({})
     body: bytes | Upload | None = None
     timeout_s: float | None = None
     """Overrides the client's timeout."""
@@ -47,18 +47,18 @@ class Request:
     """A problem document may have any length, and one with status 422 is received like a success."""
 
     def with_parameters(self, **parameters: object) -> "Request":
-        return replace(self, parameters={**self.parameters, **parameters})
+        return self._replace(parameters={**self.parameters, **parameters})
 
     def target(self) -> str:
-        given = {
-            name: "true" if value is True else value
+        given = [
+            f"{name}={'true' if value is True else quote(str(value), safe='')}"
             for name, value in self.parameters.items()
             if value is not None and value is not False
-        }
-        return f"{self.path}?{urlencode(given, quote_via=quote)}" if given else self.path
+        ]
+        return f"{self.path}?{'&'.join(given)}" if given else self.path
 
 
-@dataclass(frozen=True, repr=False)
+@dataclass(repr=False, slots=True)
 class Exchange:
     """One attempt, as a transport sends it."""
 
@@ -149,9 +149,9 @@ class Response:
         return json_object(await self.read())
 
 
-def json_object(body: bytes) -> dict[str, Any]:
+def json_object(body: bytes | str) -> dict[str, Any]:
     try:
-        value = json.loads(body)
+        value = json.loads(body if isinstance(body, str) else body.decode())
     except (ValueError, RecursionError):
         value = None
     if not isinstance(value, dict):

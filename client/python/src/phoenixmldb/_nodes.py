@@ -5,6 +5,7 @@ import random
 import threading
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from . import _limits as limits
 from ._leaders import Leaders
@@ -25,8 +26,7 @@ class _Health:
         return now - self.failed_at < limits.REST_S * (1 << doublings)
 
 
-@dataclass(frozen=True)
-class Choice:
+class Choice(NamedTuple):
     node: Address
     is_trusted: bool
     incarnation: str
@@ -124,7 +124,9 @@ class Nodes:
     def answered(self, address: Address) -> None:
         with self._lock:
             if (health := self._nodes.get(address)) is not None:
-                self._nodes[address] = _Health(is_confirmed=True, is_trusted=health.is_trusted)
+                health.is_confirmed = True
+                health.failures = 0
+                health.failed_at = -math.inf
 
     def failed(self, address: Address, now: float) -> None:
         with self._lock:

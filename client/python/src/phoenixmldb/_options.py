@@ -9,7 +9,7 @@ import tomllib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypedDict, cast
+from typing import Any, NamedTuple, TypedDict, cast
 from urllib.parse import urlsplit
 
 from . import _limits as limits
@@ -35,8 +35,7 @@ class ClientOptions(TypedDict, total=False):
     max_retries: int
 
 
-@dataclass(frozen=True)
-class Address:
+class Address(NamedTuple):
     scheme: str
     host: str
     port: int

@@ -81,6 +81,8 @@ def query_request(
     options: Mapping[str, Any],
     accept: str = JSON,
     defaults: Mapping[str, object] | None = None,
+    *,
+    may_fall_back: bool = False,
 ) -> Request:
     if unknown := sorted(options.keys() - QueryOptions.__optional_keys__):
         raise TypeError(f"unknown option {unknown[0]!r}; pass the values of external variables as a dict")
@@ -100,7 +102,7 @@ def query_request(
         body=json.dumps({"query": query, **(defaults or {}), **members}).encode(),
         timeout_s=None if timeout_s is None else checked_timeout("timeout", timeout_s),
         advise=functools.partial(_advise_tuple, variables or {}),
-        default_consistency="strong" if route == "query" else None,
+        default_consistency="auto" if may_fall_back else "strong" if route == "query" else None,
     )
 
 

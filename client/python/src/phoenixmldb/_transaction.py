@@ -1,7 +1,6 @@
 """Transactions, and how the outcome of a commit is established after its response was lost."""
 
 import contextlib
-import dataclasses
 import json
 import os
 from collections.abc import Awaitable, Callable, Mapping
@@ -70,7 +69,7 @@ class _OpenTransaction:
         self._check_usable()
         if self._doubt is not None:
             raise self._aborted(self._doubt)
-        request = dataclasses.replace(request, parameters={**request.parameters, "transaction": self.id})
+        request = request.with_parameters(transaction=self.id)
         try:
             return await self._connection.call(request, receive, preferred=self.node, session=self._session)
         except PhoenixmlError as error:

@@ -1,6 +1,5 @@
 """Runs an updating query in a transaction that the server begins and commits, which takes one request."""
 
-import dataclasses
 from collections.abc import Mapping
 from typing import Any
 
@@ -25,9 +24,8 @@ async def try_autocommit(
         return None
     request = query_request("update", query, variables, options, defaults={"isolation": isolation})
     query_timeout_s = request.timeout_s or connection.settings.timeout_s
-    request = dataclasses.replace(
-        # A node skips an update whose result it could not replay.
-        request.with_parameters(timeout=f"{round(query_timeout_s * 1000)}ms", replayable=True),
+    # A node skips an update whose result it could not replay.
+    request = request.with_parameters(timeout=f"{round(query_timeout_s * 1000)}ms", replayable=True)._replace(
         effect=Effect.AUTOCOMMIT,
         # The client outwaits the server, whose timeout proves that the attempt has committed nothing.
         timeout_s=query_timeout_s + connection.settings.timeout_s,

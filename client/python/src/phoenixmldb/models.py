@@ -404,17 +404,21 @@ def parse_deployment(members: Mapping[str, Any], skipped: Mapping[str, str]) -> 
     )
 
 
+def document_info_fields(members: Mapping[str, Any]) -> dict[str, Any]:
+    return {
+        "container": members["container"],
+        "name": members["name"],
+        "version": int(members["version"]),
+        "size": members["bytes"],
+        "created": datetime.fromtimestamp(members["createdMs"] / 1000, UTC),
+        "modified": datetime.fromtimestamp(members["modifiedMs"] / 1000, UTC),
+        "media_type": members.get("mediaType"),
+        "warnings": parse_violations(members, "warnings"),
+    }
+
+
 def parse_document_info(members: Mapping[str, Any]) -> DocumentInfo:
-    return DocumentInfo(
-        container=members["container"],
-        name=members["name"],
-        version=int(members["version"]),
-        size=members["bytes"],
-        created=datetime.fromtimestamp(members["createdMs"] / 1000, UTC),
-        modified=datetime.fromtimestamp(members["modifiedMs"] / 1000, UTC),
-        media_type=members.get("mediaType"),
-        warnings=parse_violations(members, "warnings"),
-    )
+    return DocumentInfo(**document_info_fields(members))
 
 
 def parse_container_info(members: Mapping[str, Any]) -> ContainerInfo:
