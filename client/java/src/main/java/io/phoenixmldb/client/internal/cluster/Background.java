@@ -1,6 +1,7 @@
 package io.phoenixmldb.client.internal.cluster;
 
 import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Future;
@@ -13,12 +14,17 @@ import java.util.concurrent.TimeUnit;
 final class Background {
     private static final long IDLE_S = 30;
 
+    /** Shorter than the delays of a {@link Watchdog}. */
+    private static final long PACE_MS = 500;
+
     private final ScheduledThreadPoolExecutor timer =
             new ScheduledThreadPoolExecutor(1, Background::daemon, new ThreadPoolExecutor.DiscardPolicy());
 
     /** Each call in progress needs at most one of these threads, for a health check. */
     private final ExecutorService workers = new ThreadPoolExecutor(0, Integer.MAX_VALUE, IDLE_S, TimeUnit.SECONDS,
             new SynchronousQueue<>(), Background::daemon, new ThreadPoolExecutor.DiscardPolicy());
+
+    private volatile Future<?> pacer = CompletableFuture.completedFuture(null);
 
     Background() {
         timer.setRemoveOnCancelPolicy(true);
@@ -28,6 +34,10 @@ final class Background {
 
     /** The task must not block. */
     Future<?> schedule(Duration delay, Runnable task) {
+        // A task that becomes the earliest wakes the timer's thread. Without an earlier one, every call would do so.
+        if (pacer.isDone()) {
+            pacer = timer.schedule(() -> {}, PACE_MS, TimeUnit.MILLISECONDS);
+        }
         return timer.schedule(task, delay.toNanos(), TimeUnit.NANOSECONDS);
     }
 
