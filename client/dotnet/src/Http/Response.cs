@@ -7,7 +7,7 @@ namespace PhoenixmlDb.Cluster;
 /// <summary>A successful response whose body has not been read yet.</summary>
 internal sealed class Response(HttpResponseMessage message, Node node) : IDisposable
 {
-    private const int TextBufferBytes = 16 << 10;
+    private const int TextBufferBytesMax = 16 << 10;
 
     private bool _isDetached;
 
@@ -16,6 +16,10 @@ internal sealed class Response(HttpResponseMessage message, Node node) : IDispos
     public HttpStatusCode Status => message.StatusCode;
 
     public HttpContent Content => message.Content;
+
+    /// <summary>A reader allocates three times this much, which would far exceed a short body.</summary>
+    public int TextBufferBytes =>
+        (int)Math.Clamp(Content.Headers.ContentLength ?? TextBufferBytesMax, 1, TextBufferBytesMax);
 
     public string? Header(string name) =>
         message.Headers.NonValidated.TryGetValues(name, out var values) ? values.ToString() : null;

@@ -4,14 +4,12 @@ using System.Text.Json;
 namespace PhoenixmlDb.Cluster;
 
 /// <summary>Reads a query result in NDJSON: one line per item, then a summary or an error.</summary>
-internal sealed class ResultReader(Stream body) : IDisposable
+internal sealed class ResultReader(Stream body, int bufferBytes) : IDisposable
 {
     /// <summary>Fragments of CSV in NDJSON, which unlike plain CSV can end with an error.</summary>
     public const string FramedCsv = "application/vnd.phoenixmldb.csv+ndjson";
 
-    private const int BufferBytes = 16 << 10;
-
-    private readonly StreamReader _lines = new(body, bufferSize: BufferBytes);
+    private readonly StreamReader _lines = new(body, bufferSize: bufferBytes);
     private QuerySummary? _summary;
 
     /// <summary>The first item, which was read while the query could still be retried.</summary>
@@ -21,7 +19,7 @@ internal sealed class ResultReader(Stream body) : IDisposable
         Response response, TimeSpan idleTimeout, CancellationToken cancellationToken)
     {
         Stream body = await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
-        var reader = new ResultReader(new DownloadStream(body, idleTimeout));
+        var reader = new ResultReader(new DownloadStream(body, idleTimeout), response.TextBufferBytes);
         reader.First = await reader.NextAsync(cancellationToken).ConfigureAwait(false);
         response.Detach();
         return reader;
@@ -30,7 +28,8 @@ internal sealed class ResultReader(Stream body) : IDisposable
     public static async Task<QueryResult> ReadAllAsync(Response response, CancellationToken cancellationToken)
     {
         using var reader = new ResultReader(
-            await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false));
+            await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false),
+            response.TextBufferBytes);
         var items = new List<QueryItem>();
         while (await reader.NextAsync(cancellationToken).ConfigureAwait(false) is { } item)
         {
@@ -43,7 +42,8 @@ internal sealed class ResultReader(Stream body) : IDisposable
     public static async Task<string> ReadCsvAsync(Response response, CancellationToken cancellationToken)
     {
         using var reader = new ResultReader(
-            await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false));
+            await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false),
+            response.TextBufferBytes);
         var csv = new StringBuilder();
         while (await reader.NextAsync(Fragment, cancellationToken).ConfigureAwait(false) is { } fragment)
         {
