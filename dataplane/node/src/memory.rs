@@ -16,7 +16,8 @@ fn spare_bytes() -> Option<u64> {
 /// Bytes that one request may have allocated at one time.
 #[must_use]
 pub(crate) fn request_bytes_max() -> u64 {
-    spare_bytes().map_or(REQUEST_BYTES_MAX, |bytes| REQUEST_BYTES_MAX.min(bytes * REQUEST_MEMORY_PERCENT / 100))
+    spare_bytes()
+        .map_or(REQUEST_BYTES_MAX, |bytes| REQUEST_BYTES_MAX.min(bytes.saturating_mul(REQUEST_MEMORY_PERCENT) / 100))
 }
 
 /// Bytes of the keys that are kept for change feeds that catch up: at most a sixteenth of the spare memory.
