@@ -1,11 +1,11 @@
 //! Turns a test and its values into the ranges in which an index looks for nodes.
 //!
 //! Soundness: the value of every node that passes the test lies in one of the ranges. Ranges include their bounds, and
-//! those of numbers and dates are slightly wider than the test, which covers rounding and the implicit time zone.
+//! those of numbers and dates are slightly wider than the test, which covers rounding. The implicit time zone is taken to be UTC.
 
 use super::nodes::Conversion;
 use super::requirements::{Relation, Test};
-use super::typed_values::{ComparedAs, ZONE_SECONDS_MAX, tokens, typed_number};
+use super::typed_values::{ComparedAs, tokens, typed_number};
 use crate::fulltext::{NeededWord, Search, needed_words, plain, searched_text};
 use crate::limits::{CONDITION_SEARCH_BYTES_MAX, CONDITION_VALUES_MAX, CONDITIONS_MAX};
 use crate::syntax::parse_selection;
@@ -232,7 +232,7 @@ fn typed_range(op: Op, value: &Atomic) -> Option<Passing> {
     let (compared_as, low, high) = match (value, typed_number(value)) {
         (_, Some((ComparedAs::Boolean, number))) => (ComparedAs::Boolean, number, number),
         // One second more, because a double does not have every fraction.
-        (_, Some((typed, number))) => (typed, number - ZONE_SECONDS_MAX - 1.0, number + ZONE_SECONDS_MAX + 1.0),
+        (_, Some((typed, number))) => (typed, number - 1.0, number + 1.0),
         // A decimal is rounded to a float before it is compared with one.
         (Atomic::Float(number), _) => (ComparedAs::Untyped, number.next_down().into(), number.next_up().into()),
         (Atomic::Integer(..) | Atomic::Decimal(_) | Atomic::Double(_), _) => {

@@ -19,7 +19,7 @@ use super::nodes::is_json_path;
 use super::nodes::{Kind, Place};
 use super::requirements::Test;
 use super::requirements::{Requirement, Requirements, Waiver};
-use super::typed_values::ComparedAs;
+use super::typed_values::{ComparedAs, ZONE_SECONDS_MAX};
 use crate::context::{DynamicContext, NoResolver};
 use crate::eval::Runner;
 use crate::limits::{
@@ -136,9 +136,18 @@ pub(super) fn conditions(
     let mut found = Vec::new();
     for requirement in &requirements.all {
         let all = evaluation.requirement(requirement).into_iter();
-        let condition = |one: Accepted| {
+        let condition = |mut one: Accepted| {
             // An index takes a date without a time zone as one in UTC.
-            let equal_numbers = one.equal_numbers.filter(|_| current.zone.unwrap_or(0) == 0);
+            let is_utc = current.zone.unwrap_or(0) == 0;
+            let equal_numbers = one.equal_numbers.filter(|_| is_utc);
+            for range in &mut one.ranges {
+                if let (ValueRange::Numbers(from, to), ComparedAs::Date | ComparedAs::DateTime) =
+                    (range, one.compared_as)
+                    && !is_utc
+                {
+                    (*from, *to) = (*from - ZONE_SECONDS_MAX, *to + ZONE_SECONDS_MAX);
+                }
+            }
             let widened = Condition::new(&requirement.place, one.compared_as, one.ranges)?;
             Some(Condition { json: one.json, equal_numbers, ..widened })
         };

@@ -7,6 +7,13 @@ use crate::limits::CONDITION_VALUES_MAX;
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::{Atomic, QName, ValueRange};
 
+#[test]
+fn outside_of_utc_the_range_of_a_date_covers_every_time_zone() {
+    let plan = analyzed("$D//a[b >= xs:date('1970-01-02')]");
+    let conditions = plan.conditions(&[], Moment { zone: Some(60), ..Moment::DEFAULT });
+    assert_eq!(conditions[0].values, [ValueRange::Numbers(35_999.0, f64::INFINITY)]);
+}
+
 /// Conditions as `name from..to`.
 fn found(query: &str) -> Vec<String> {
     let bound = [("n", Atomic::integer(5)), ("s", Atomic::string("x"))];
@@ -59,8 +66,8 @@ fn comparisons_become_index_conditions() {
         ("let $x := 2 for $a in $D//a where $a/b = -$x return $a", "b -2..-2"),
         ("for $x in (1, 2), $a in $D//a[b = $x] return $a", "b 1..1|2..2"),
         ("$D//a[b = true()]", "b 1..1 as Boolean"),
-        ("$D//a[b >= xs:date('1970-01-02Z')]", "b 35999..inf as Date"),
-        ("$D//a[xs:dateTime('1970-01-01T00:00:00Z') > b]", "b -inf..50401 as DateTime"),
+        ("$D//a[b >= xs:date('1970-01-02Z')]", "b 86399..inf as Date"),
+        ("$D//a[xs:dateTime('1970-01-01T00:00:00Z') > b]", "b -inf..1 as DateTime"),
         (
             "$D//a[note contains text 'Big Red' ftand ftnot 'blue']",
             "note \"big\"..\"big\" as Word, note \"red\"..\"red\" as Word",
@@ -168,7 +175,7 @@ fn prefixes_text_nodes_and_nested_predicates_give_conditions() {
         ("$D/a[b = (1, xs:double('NaN'))]", "b 1..1"),
         ("$D/a[b = ()]", ""),
         ("$D/a[b = (1, 2)[. > 2]]", "b \"\\u{ffff}\"..\"\\u{ffff}\""),
-        ("$D/a[xs:date(@b) ge xs:date('1970-01-01Z') + xs:dayTimeDuration('P1D')]", "@b 35999..inf as Date"),
+        ("$D/a[xs:date(@b) ge xs:date('1970-01-01Z') + xs:dayTimeDuration('P1D')]", "@b 86399..inf as Date"),
         ("for $x in 1 to 2 let $y := $x * 2 for $a in $D/a where $a/b = $y return $a", "b 2..2|4..4"),
         ("for $a in $D//a let $b := $a/b where $b/@c eq 'x' return $a", r#"@c "x".."x""#),
         ("$D/a[b = 1] ! <r xmlns='u'>{ . }</r>", "b 1..1"),

@@ -96,7 +96,7 @@ impl Infallible {
     pub(super) fn gives(&mut self, plan: &Plan) -> Option<Gives> {
         let boolean = Gives::one(Type::Booleans);
         match &plan.op {
-            Op::GeneralCompare(..) if self.excused.contains(&std::ptr::from_ref(plan).addr()) => Some(boolean),
+            _ if self.excused.contains(&std::ptr::from_ref(plan).addr()) => Some(boolean),
             Op::Const(Sequence::One(Item::Atomic(Atomic::String(..)))) => Some(Gives::one(Type::Texts)),
             Op::Const(Sequence::One(Item::Atomic(_)) | Sequence::Empty | Sequence::Null) => {
                 Some(Gives::one(Type::Others))

@@ -9,8 +9,11 @@
 //!
 //! Soundness: every key is the converted value of one of the described nodes, and the documents that are left out hide
 //! no error in their content. So everything but the key must be unable to fail (`infallible.rs`), and [`ValueOrder`]
-//! says what makes the key fail, or puts it first without a value. A filter may also compare the nodes of a numeric key with a
-//! number, because that fails only where the key has no place in the order either.
+//! says what makes the key fail, or puts it first without a value. A filter may also compare the key with a value of its
+//! type, because that fails only where the key has no place in the order either.
+//!
+//! The later keys of a page are the exception. They, and comparisons of them, may fail in a document that is left out, which XQuery 3.1
+//! §2.3.4 permits. Otherwise no page with an element as its tie-breaker could follow an index.
 
 use super::document_query::Compiled;
 use super::index_predicates::Condition;
@@ -54,6 +57,11 @@ impl KeyType {
             Self::Double | Self::Date | Self::DateTime => true,
         };
         number_of(text, self.compared_as()).filter(|_| fits)
+    }
+
+    /// Whether values of both types can be compared.
+    fn is_like(self, other: Self) -> bool {
+        self == other || [self, other].iter().all(|one| matches!(one, Self::Double | Self::Decimal | Self::Integer))
     }
 
     const fn compared_as(self) -> ComparedAs {
@@ -140,22 +148,56 @@ struct Search {
     infallible: Infallible,
     /// The variables that hold the owner, or a key of it.
     keys: HashMap<Slot, Key>,
-    /// The nodes that filters compare with a number.
-    compared: Vec<Place>,
+    /// The comparisons in filters that may fail.
+    compared: Vec<Compared>,
+}
+
+/// Nodes that a filter compares with a value that is the same for all documents.
+struct Compared {
+    nodes: Place,
+    key_type: KeyType,
+}
+
+/// The type of a value that does not depend on the document; `Some(None)` for a variable.
+fn type_of_independent(value: &Plan) -> Option<Option<KeyType>> {
+    let of_atomic = |atomic: AtomicType| match atomic.primitive() {
+        AtomicType::String => Some(KeyType::Text),
+        AtomicType::Date => Some(KeyType::Date),
+        AtomicType::DateTime => Some(KeyType::DateTime),
+        other => other.is_numeric().then_some(KeyType::Double),
+    };
+    match &value.op {
+        Op::Global(_) => Some(None),
+        Op::Const(Sequence::One(Item::Atomic(value))) => of_atomic(value.type_of()).map(Some),
+        _ => match Converting::of(value)? {
+            Converting { conversion: Conversion::Cast(target), operand: Some(operand), .. } => {
+                type_of_independent(operand).and(of_atomic(target)).map(Some)
+            }
+            _ => None,
+        },
+    }
 }
 
 impl Search {
-    /// Notes the comparisons of single steps with a number that a condition consists of. [`Self::order`] decides about them.
+    /// Notes the comparisons of single steps that a condition consists of, if they may fail. [`Self::order`] decides about them.
     fn note_comparisons(&mut self, condition: &Plan, owner: &Place, focus: Option<&Key>) {
         match &condition.op {
-            Op::And(parts) => parts.iter().for_each(|part| self.note_comparisons(part, owner, focus)),
-            Op::GeneralCompare(_, left, right, _) => {
+            Op::And(parts) | Op::Or(parts) => parts.iter().for_each(|part| self.note_comparisons(part, owner, focus)),
+            Op::GeneralCompare(_, left, right, _) | Op::ValueCompare(_, left, right, _) => {
                 for (nodes, other) in [(left, right), (right, left)] {
-                    if matches!(&other.op, Op::Const(Sequence::One(Item::Atomic(value))) if value.type_of().is_numeric())
-                        && matches!(nodes.op, Op::Path(..) | Op::ContextItem)
-                        && let Some(key) = self.key(nodes, owner, focus).filter(|key| key.key_type.is_none())
-                    {
-                        self.compared.push(key.child.unwrap_or_else(|| owner.clone()));
+                    let Some((key, value_type)) = self.key(nodes, owner, focus).zip(type_of_independent(other)) else {
+                        continue;
+                    };
+                    let is_general = matches!(condition.op, Op::GeneralCompare(..));
+                    let takes_one = key.key_type.is_some() || !is_general;
+                    let is_of_texts = [key.key_type, value_type].into_iter().flatten().all(|it| it == KeyType::Text);
+                    // `eq` takes an untyped value for a text, and so would fail for every document.
+                    let converted = key.key_type.or((!is_general).then_some(KeyType::Text));
+                    let are_comparable = converted.zip(value_type).is_none_or(|(one, other)| one.is_like(other));
+                    if are_comparable && (!is_of_texts || takes_one && key.may_be_several) {
+                        let nodes = key.child.unwrap_or_else(|| owner.clone());
+                        self.compared
+                            .push(Compared { nodes, key_type: converted.or(value_type).unwrap_or(KeyType::Text) });
                         self.infallible.excuse(condition);
                     }
                 }
@@ -174,9 +216,14 @@ impl Search {
 
     fn order(&self, owners: &Owners, key: &Key, untyped: KeyType) -> Option<ValueOrder> {
         let order = order(owners, key, untyped)?;
-        let is_numeric = matches!(order.key_type, KeyType::Double | KeyType::Decimal);
         let nodes = key.child.as_ref().unwrap_or(&owners.place);
-        self.compared.iter().all(|compared| is_numeric && compared == nodes).then_some(order)
+        // A general comparison with a number casts to a double, which takes every value that a decimal does.
+        let fails_with_key = |compared: &Compared| {
+            let is_as_lenient = compared.key_type == order.key_type
+                || (compared.key_type, order.key_type) == (KeyType::Double, KeyType::Decimal);
+            compared.nodes == *nodes && is_as_lenient
+        };
+        self.compared.iter().all(fails_with_key).then_some(order)
     }
 
     fn aggregate(&mut self, call: &Plan) -> Option<ValueOrder> {
@@ -224,10 +271,16 @@ impl Search {
         // The result repeats the keys before its items.
         let Op::SquareArray(members) = &result.op else { return None };
         self.infallible.gives(members.last()?)?;
-        if !others.iter().all(|other| self.infallible.is_sort_key(&other.key)) {
-            return None;
-        }
         let key = self.key(&sort.key, &owners.place, None)?;
+        for other in others {
+            match self.key(&other.key, &owners.place, None) {
+                Some(Key { child: Some(later), .. }) if key.child.as_ref() != Some(&later) => {
+                    self.compared.retain(|compared| compared.nodes != later);
+                }
+                Some(_) => {}
+                None => self.infallible.is_sort_key(&other.key).then_some(())?,
+            }
+        }
         let order = self.order(&owners, &key, KeyType::Text)?;
         let is_empty_string = key.is_never_empty && order.key_type == KeyType::Text;
         let empty_is_first = sort.empty_greatest == sort.descending;
@@ -418,6 +471,16 @@ mod tests {
                 "for $o in ($D/o)[@k = $p] order by $o/v ! string() return 1",
                 "First(3) /o/v Text missing several filtered",
             ),
+            ("for $o in $D/o order by $o/@k descending, $o/v return 1", "First(3) /o/k Text down"),
+            (
+                "for $o in $D/o[v < xs:date('2026-01-01')] order by xs:date($o/v) descending return 1",
+                "First(3) /o/v Date down several filtered",
+            ),
+            (
+                "for $o in $D/o where xs:date($o/v) lt $p or xs:date($o/v) eq $p and xs:integer($o/n) gt $p \
+                 order by xs:date($o/v) descending, xs:integer($o/n) return 1",
+                "First(3) /o/v Date down several filtered",
+            ),
             ("for $v in $D//v order by number($v) return $v", "First(3) v Double NaN"),
             (
                 "for $o in $D/o order by xs:decimal($o/v) descending, $o/@k return <r k='{$o/@k}'>{$o/v}</r>",
@@ -445,7 +508,10 @@ mod tests {
             "max($D//v) (: pragma no-index :)",
             "for $o in $D//o order by $o/@k return string($o/v)",
             "for $o in $D//o order by $o/@k return <r>{$o/v, $o/@k}</r>",
-            "for $o in $D//o order by $o/@k, $o/v return 1",
+            "for $o in $D//o order by $o/@k, $o/v * 2 return 1",
+            "for $o in $D//o[xs:date(w) < $p] order by xs:date($o/v), $o/@k return 1",
+            "for $o in $D//o[v < xs:date('2026-01-01')] order by $o/v return 1",
+            "for $o in $D//o[v lt 1] order by number($o/v) return 1",
             "for $o in $D//o where $o/v > 1 order by $o/@k return 1",
             "for $o in $D//o, $v in $o/v order by $o/@k return 1",
             "for $o as attribute() in $D//o order by $o/@k return 1",

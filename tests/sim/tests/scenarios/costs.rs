@@ -191,6 +191,30 @@ fn a_lookup_and_a_page_cost_a_node_as_much_as_they_would_with_one_shard() {
 }
 
 #[test]
+fn a_page_after_a_key_reads_as_few_documents_as_the_first() {
+    with_orders(1, async |_, here| {
+        let after = "xs:decimal($o/total) lt 200.0 or xs:decimal($o/total) eq 200.0 and $o/kind gt 'k'";
+        for (filter, first) in [
+            ("", 479),
+            ("where $o/total < 200", 199),
+            ("where $o/total < 200 or $o/total = 200 and $o/kind > 'k9'", 199),
+            (&format!("where {after}"), 200),
+            (&format!("where $o/@customer = 'c1' and ({after})"), 199),
+        ] {
+            let text = format!(
+                "subsequence(for $o in collection('c')/o {filter} order by xs:decimal($o/total) descending, $o/kind \
+                 return $o/total, 1, 10)"
+            );
+            let (found, summary) = strong(here, &text).await;
+            assert!(found.starts_with(&format!("<total>{first}</total>")), "{text}: {found}");
+            assert_eq!(found, strong(here, &format!("(: pragma no-index :) {text}")).await.0);
+            assert!(summary.shards.iter().all(|(_, shard)| shard.found_by.starts_with("the index")), "{text}");
+            assert!(documents(&summary, None) <= 20, "{} documents for {text}", documents(&summary, None));
+        }
+    });
+}
+
+#[test]
 fn requests_open_no_calls_between_nodes() {
     for size in [3, 12] {
         with_orders(size, async |cluster, here| {
