@@ -430,6 +430,7 @@ fn every_limit_has_a_unit_and_a_reason() {
         "_MS",
         "_ENTRIES",
         "_S",
+        "_US",
         "_MAX",
         "_MIN",
         "_DEFAULT",

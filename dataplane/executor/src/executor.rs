@@ -1,6 +1,6 @@
 //! Starts fragments and scans.
 //!
-//! They run on threads for CPU work, and are never rejected: their query has been admitted by its coordinator. A slow reader
+//! Unless they are short, they run on threads for CPU work. They are never rejected: their query has been admitted by its coordinator. A slow reader
 //! slows down the thread, and the thread ends soon after the deadline has passed or the reader is gone.
 
 use crate::access::ordered_shards::OrderedShards;
@@ -9,7 +9,7 @@ use crate::cache::Caches;
 use crate::error::{Result, failed};
 use crate::execute::{evaluate, execute};
 use crate::fragment::{AccessObserver, BoundFragment, Invocation};
-use crate::limits::FRAGMENT_BYTES_BUFFERED;
+use crate::limits::{FRAGMENT_BYTES_BUFFERED, FRAGMENT_HISTORIES_BYTES, FRAGMENT_HISTORY_BYTES};
 use crate::metrics::increment;
 use crate::operators::join::{Fetches, JoinedContainers};
 use crate::replica::reader::{DocumentVersion, OpenedDocument, ReadyReplica, Selection, ShardReader};
@@ -21,9 +21,11 @@ use crate::schedule::workers::{Turn, Workers};
 use crate::shard_run::{PartSender, ShardRun};
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use phoenixmldb_memory::cache::Cache;
 use phoenixmldb_protocol::cluster_access::ClusterAccess;
 use phoenixmldb_protocol::transport::{DocumentStream, FragmentPart, FragmentStream, FragmentSummary};
 use phoenixmldb_runtime::blocking::catch_panic;
+use phoenixmldb_runtime::threads::inline::History;
 use phoenixmldb_store::MemoryKv;
 use phoenixmldb_store::mvcc::VersionInfo;
 use phoenixmldb_types::exposition::Family;
@@ -34,6 +36,7 @@ use std::cell::{OnceCell, RefCell};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// What all fragments and scans of a node share.
 pub struct Executor {
@@ -41,6 +44,8 @@ pub struct Executor {
     /// Each fragment and scan holds a clone until it ends.
     open: Arc<()>,
     fetches: Fetches,
+    /// By the container and the hash of the fragment.
+    histories: Cache<(ContainerId, u64), Arc<History>>,
     observer: OnceLock<Arc<dyn AccessObserver>>,
     cores: usize,
 }
@@ -79,6 +84,7 @@ impl Executor {
             caches: Arc::new(Caches::new(decoded_bytes, auto_index)),
             open: Arc::default(),
             fetches: Fetches::default(),
+            histories: Cache::new("queries", FRAGMENT_HISTORIES_BYTES, FRAGMENT_HISTORY_BYTES),
             observer: OnceLock::new(),
             cores: phoenixmldb_runtime::sizing::cores(),
         })
@@ -108,6 +114,9 @@ impl Executor {
     #[must_use]
     pub fn prepare(self: &Arc<Self>, invocation: Invocation) -> Execution {
         let joined = self.fetches.share(&invocation.request.joined, invocation.request.read);
+        let key = (invocation.request.container, xxh3_64(invocation.request.query.as_bytes()));
+        let Ok(history) =
+            self.histories.get_or_insert_with(&key, || Ok::<_, !>((Arc::default(), size_of::<History>())));
         let request = SharedRequest {
             executor: self.clone(),
             invocation,
@@ -117,12 +126,12 @@ impl Executor {
             ordered: OrderedShards::default(),
             shards: AtomicUsize::new(0),
         };
-        Execution { request: Arc::new(request), workers: Workers::new(self.cores) }
+        Execution { request: Arc::new(request), workers: Workers::new(self.cores, history) }
     }
 
     /// Starts a scan of all documents, or of those with these sorted names.
     pub fn scan(self: &Arc<Self>, reader: ShardReader, names: Option<Vec<DocumentName>>) -> DocumentStream {
-        let workers = Workers::new(1);
+        let workers = Workers::new(1, Arc::default());
         workers.start();
         self.submit(&workers, Schedule { deadline: None, is_streaming: true }, move |task, sender| {
             reader.for_each(Selection::of(names.as_deref()), |document| {
@@ -140,9 +149,9 @@ impl Executor {
         self: &Arc<Self>,
         workers: &Arc<Workers>,
         schedule: Schedule,
-        work: impl FnOnce(&Task<'_>, &Sender<Result<T>>) -> Result<T> + Send + 'static,
+        work: impl Fn(&Task<'_>, &Sender<Result<T>>) -> Result<T> + Send + 'static,
     ) -> BoxStream<'static, Result<T>> {
-        let open = self.open.clone();
+        let mut open = Some(self.open.clone());
         increment(&self.caches.counters.fragments);
         let (sender, receiver) = byte_channel::channel(FRAGMENT_BYTES_BUFFERED);
         let executor = self.clone();
@@ -156,7 +165,7 @@ impl Executor {
             if (task.is_canceled)(Instant::now()) {
                 increment(&executor.caches.counters.fragments_cut_short);
             }
-            drop(open);
+            drop(open.take());
             task.send_last(&sender, last.unwrap_or_else(|error| Err(failed(error))));
         }));
         receiver.boxed()
@@ -267,7 +276,7 @@ impl Execution {
         self.submit(Arc::new(reader), move |shared, run| {
             let mut documents = Scanned::named(trees.iter().map(|(name, _)| name.clone()).collect());
             run.summary.borrow_mut().documents = trees.len() as u64;
-            for (name, tree) in trees {
+            for (name, tree) in trees.iter().cloned() {
                 let info = VersionInfo { text_bytes: tree.bytes() as u64, ..VersionInfo::default() };
                 documents.opened.insert(name.clone(), OpenedDocument { version: DocumentVersion { name, info }, tree });
             }
@@ -279,7 +288,7 @@ impl Execution {
     fn submit(
         &self,
         reader: Arc<ShardReader>,
-        work: impl for<'a> FnOnce(&SharedRequest, &'a ShardRun<'a>) -> Result<Vec<Atomic>> + Send + 'static,
+        work: impl for<'a> Fn(&SharedRequest, &'a ShardRun<'a>) -> Result<Vec<Atomic>> + Send + 'static,
     ) -> FragmentStream {
         let shared = self.request.clone();
         shared.shards.fetch_add(1, Ordering::Relaxed);
@@ -288,7 +297,7 @@ impl Execution {
             Schedule { deadline: Some(*deadline), is_streaming: !request.aggregate && request.sort_keys == 0 };
         self.request
             .executor
-            .submit(&self.workers, schedule, move |task, sender| shared.run(&reader, task, sender, work))
+            .submit(&self.workers, schedule, move |task, sender| shared.run(&reader, task, sender, &work))
     }
 
     pub fn start(&self) {

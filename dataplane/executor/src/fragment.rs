@@ -10,10 +10,11 @@ use phoenixmldb_protocol::indexing::marks::has_marks;
 use phoenixmldb_protocol::indexing::order::ordering_index;
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_protocol::transport::{FragmentRequest, Output};
+use phoenixmldb_runtime::threads::inline;
 use phoenixmldb_store::posting::{self, Group, Mark, Posting};
 use phoenixmldb_store::projector::KeptName;
 use phoenixmldb_types::{ContainerId, DeclaredIndex, IndexKey, ShardId};
-use phoenixmldb_xdm::{Atomic, Item, QName, Sequence, ValueRange};
+use phoenixmldb_xdm::{Atomic, Item, QName, Sequence, ValueRange, size};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::projection::{Projected, Run};
 use phoenixmldb_xquery::distribute::text_search::BoundSearch;
@@ -222,6 +223,8 @@ impl BoundFragment {
     /// Error: the fragment does not compile.
     pub(crate) fn new(invocation: &Invocation, coordinator: Option<&dyn ClusterAccess>) -> Result<Self> {
         let Invocation { request, indexes, .. } = invocation;
+        let values = request.variables.iter().flat_map(|(_, values)| values);
+        inline::expect_bytes(values.map(size::of_atomic).sum());
         let plan = plan_of(request, coordinator)?;
         let reads_content = plan.needs == Needs::Content;
         let conditions = if reads_content { plan.conditions(&request.variables, request.current) } else { Vec::new() };

@@ -358,3 +358,9 @@ pub const ATTACHED_DOCUMENTS_BYTES_MAX: u64 = 128 << 10;
 /// Steps that a serializable commit evaluates for one of its queries on the changed documents of a shard, in steps: about a
 /// second. Further changes count as conflicts.
 pub const VALIDATED_STEPS_MAX: u64 = 64_000_000;
+
+/// Memory for the recent durations of fragments, in bytes: it has room for more fragments than the cache of their plans.
+pub const FRAGMENT_HISTORIES_BYTES: u64 = 1 << 20;
+
+/// Memory for those of one fragment, in bytes: with its key and its place in the cache.
+pub const FRAGMENT_HISTORY_BYTES: u64 = 160;

@@ -5,6 +5,7 @@ use crate::compile::compiled::CompiledQuery;
 use crate::compile::stylesheet_cache::StylesheetCache;
 use crate::fragments::key_findings::KeySurveys;
 use crate::hints::outline_cache::OutlineCache;
+use crate::limits::COMPILED_PER_TEXT_BYTES;
 use crate::monitoring::running_queries::RunningQueries;
 use crate::monitoring::slow_queries::SlowQueries;
 use crate::namespaces::mentions::Mentions;
@@ -12,10 +13,13 @@ use crate::results::spill_space::SpillSpace;
 use phoenixmldb_access::{Call, Permissions};
 use phoenixmldb_coordinator::Coordinator;
 use phoenixmldb_protocol::kept_trees::KeptTrees;
+use phoenixmldb_runtime::threads::inline;
 use phoenixmldb_xquery::distribute::FragmentPlan;
+use phoenixmldb_xquery::literals::Template;
 use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// A [`Coordinator`] that also runs queries. Cloning is cheap, and each request works on a clone with its own options.
@@ -32,6 +36,8 @@ struct Shared {
     running_queries: Arc<RunningQueries>,
     slow_queries: Arc<SlowQueries>,
     compiled_queries: Arc<QueryCache<CompiledQuery>>,
+    query_templates: Arc<QueryCache<Arc<Template>>>,
+    compilations: Arc<AtomicU64>,
     stylesheet_cache: Arc<StylesheetCache>,
     fragment_plans: Arc<QueryCache<Arc<FragmentPlan>>>,
     query_mentions: Arc<QueryCache<Arc<Mentions>>>,
@@ -112,6 +118,20 @@ impl QueryCoordinator {
         &self.shared.compiled_queries
     }
 
+    pub(crate) fn query_templates(&self) -> &QueryCache<Arc<Template>> {
+        &self.shared.query_templates
+    }
+
+    pub(crate) fn count_compilation(&self) {
+        self.shared.compilations.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// The queries and fragments that this node has not found in its caches.
+    #[must_use]
+    pub fn compilations_total(&self) -> u64 {
+        self.shared.compilations.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn stylesheet_cache(&self) -> &StylesheetCache {
         &self.shared.stylesheet_cache
     }
@@ -133,6 +153,8 @@ impl QueryCoordinator {
         if let Some(plan) = self.shared.fragment_plans.get(text) {
             return Ok(plan);
         }
+        inline::expect_bytes((text.len() * COMPILED_PER_TEXT_BYTES) as u64);
+        self.count_compilation();
         let plan = Arc::new(FragmentPlan::analyze(text)?);
         self.shared.fragment_plans.put(text, &plan);
         Ok(plan)

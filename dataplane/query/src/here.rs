@@ -8,6 +8,8 @@
 //!
 //! Batches leave while the engine still works, once the query has begun to read its only source. The engine never waits
 //! for the reader: a slow one would hold a thread. What is in the queue counts as memory of the query.
+//!
+//! A short evaluation is first attempted on the thread of the task, and sends nothing before it has ended.
 
 use crate::endpoint::{is_one_document, needs_root, take_head};
 use crate::evaluate::{CancelOnDrop, dynamic_context};
@@ -23,13 +25,14 @@ use crate::results::batch::{ItemBatch, ItemRun};
 use crate::results::merge::{Merge, ResultSender};
 use phoenixmldb_coordinator::change::{DocumentKey, Write};
 use phoenixmldb_coordinator::documents::read_point::ReadPoint;
-use phoenixmldb_coordinator::engine::run_engine;
+use phoenixmldb_coordinator::engine::{RUNNING, run_engine};
 use phoenixmldb_coordinator::transactions::active::{TransactionGuard, TransactionState};
 use phoenixmldb_protocol::error::{CoordinatorError, USE_BATCHES, engine_error};
 use phoenixmldb_protocol::items::{ItemKind, OutputForm, ResultItem, Style, serialize};
 use phoenixmldb_protocol::time::utc;
 use phoenixmldb_protocol::transport::{FragmentRequest, Output, Read, ReadConsistency};
-use phoenixmldb_runtime::threads::yielding_budget;
+use phoenixmldb_runtime::blocking::catch_panic;
+use phoenixmldb_runtime::threads::{inline, yielding_budget};
 use phoenixmldb_xdm::budget::out_of_memory;
 use phoenixmldb_xdm::error::fail;
 use phoenixmldb_xdm::serialize::auto;
@@ -75,6 +78,7 @@ impl BatchWriter<'_> {
             }
         };
         self.items += 1;
+        inline::checkpoint();
         phoenixmldb_memory::check().map_err(out_of_memory)?;
         if self.batch.is_full() {
             // Nobody takes it if the query has been given up.
@@ -138,11 +142,11 @@ impl QueryRun<'_> {
             write_index,
             is_updating: compiled.planned.query().is_updating(),
         };
-        let resolver = Arc::new(ClusterResolver::new(coordinator.clone(), scope).for_endpoint(request));
+        let mut resolver = Arc::new(ClusterResolver::new(coordinator.clone(), scope).for_endpoint(request));
         if self.may_respond() {
             resolver.shards.may_deliver.store(false, Ordering::Relaxed);
         }
-        let ended = self.produce(&resolver, &mut guard, output).await;
+        let ended = self.produce(&mut resolver, &mut guard, output).await;
         let reader = resolver.reader();
         reader.statistics.lock().report(&mut output.summary);
         if request.profile && ended.is_ok() {
@@ -172,13 +176,19 @@ impl QueryRun<'_> {
     /// `None` if the shards have delivered the whole result.
     async fn produce(
         &self,
-        resolver: &Arc<ClusterResolver>,
+        resolver: &mut Arc<ClusterResolver>,
         guard: &mut Option<TransactionGuard>,
         output: &mut ResultSender,
     ) -> Result<Option<Evaluation>, CoordinatorError> {
-        let reader = resolver.reader();
+        let mut may_attempt = true;
         loop {
-            let evaluated = self.evaluate(resolver, output).await;
+            let statistics = resolver.reader().statistics.lock().clone();
+            let Some(evaluated) = self.evaluate(resolver, may_attempt, output).await.transpose() else {
+                *resolver = Arc::new(resolver.restarted(self.request, statistics));
+                may_attempt = false;
+                continue;
+            };
+            let reader = resolver.reader();
             let handover = resolver.shards.handover.lock().take();
             // Before the client learns of anything, also of a failure, on which it may rely.
             if let Some(guard) = guard.as_mut().filter(|guard| guard.transaction.validates_reads()) {
@@ -190,11 +200,11 @@ impl QueryRun<'_> {
             if let Some(error) = reader.failure() {
                 return Err(error);
             }
-            if !matches!(handover, Some(Handover::Aggregate { .. })) {
+            if !matches!(handover, Some(Handover::Question(_))) {
                 reader.check_read_namespaces()?;
             }
             match handover {
-                Some(Handover::Aggregate { target, shape }) => resolver.shards.answer(target, &shape).await,
+                Some(Handover::Question(question)) => resolver.shards.answer(question).await,
                 Some(Handover::Result { target, sort_keys }) => {
                     // The transaction can go on while its client reads the result.
                     drop(guard.take());
@@ -213,12 +223,13 @@ impl QueryRun<'_> {
         }
     }
 
-    /// Runs the engine once.
+    /// Runs the engine once. `None`: it was attempted on this thread and interrupted, after which the resolver is of no use.
     async fn evaluate(
         &self,
         resolver: &Arc<ClusterResolver>,
+        may_attempt: bool,
         output: &mut ResultSender,
-    ) -> Result<Evaluation, CoordinatorError> {
+    ) -> Result<Option<Evaluation>, CoordinatorError> {
         let Self { request, compiled, deadline, .. } = *self;
         let budget = yielding_budget(u64::MAX, move || Instant::now() >= deadline);
         let mut context = dynamic_context(request, resolver.clone());
@@ -232,7 +243,9 @@ impl QueryRun<'_> {
         let needs_single_json = request.needs_single_json();
         let may_respond = self.may_respond();
         let is_endpoint = request.invocation.is_some();
-        let evaluation = run_engine(move || {
+        let variable_bytes = request.variable_bytes as u64;
+        let engine = move || {
+            inline::expect_bytes(variable_bytes);
             let query = planned.query();
             let mut parameters = style.parameters(query, &*source)?;
             let is_whole = query.is_updating() || may_respond || is_endpoint && needs_root(&parameters);
@@ -264,7 +277,7 @@ impl QueryRun<'_> {
                 written?;
             }
             EngineResult::Ok(Evaluation { batches: vec![writer.batch], is_too_long, changes, parameters, head })
-        });
+        };
         // A transaction has to note what was read before its client learns of it.
         // The form of a result is not known until its parameter document has been read.
         let must_wait = self.transaction.is_some() || has_parameter_document(compiled.planned.query().static_context());
@@ -274,28 +287,36 @@ impl QueryRun<'_> {
             let has_begun = sources == Sources::None || reader.has_fetched.load(Ordering::Relaxed);
             sources != Sources::Unknown && has_begun && reader.failure().is_none()
         };
-        let (mut evaluation, mut waiting) = (std::pin::pin!(evaluation), Vec::new());
-        let mut scout = None;
-        let evaluated = loop {
-            tokio::select! {
-                biased;
-                evaluated = &mut evaluation => break evaluated?,
-                () = reader.waits.until_excessive(), if scout.is_none() => scout = Some(self.start_scout(resolver)),
-                Some(batch) = batches.recv(), if sources != Sources::Unknown => waiting.push(batch),
-            }
-            if may_stream() {
-                send(output, waiting.drain(..)).await?;
+        let (histories, is_replay) = (compiled.histories.clone(), resolver.shards.has_answers());
+        let mut waiting = Vec::new();
+        let evaluated = if may_attempt && histories.of_evaluation(is_replay).is_promising() {
+            let Some(evaluated) = histories.of_evaluation(is_replay).attempt(|| catch_panic(RUNNING, engine)) else {
+                return Ok(None);
+            };
+            evaluated?
+        } else {
+            let mut evaluation = std::pin::pin!(run_engine(move || histories.of_evaluation(is_replay).measure(engine)));
+            let mut scout = None;
+            loop {
+                tokio::select! {
+                    biased;
+                    evaluated = &mut evaluation => break evaluated?,
+                    () = reader.waits.until_excessive(), if scout.is_none() => scout = Some(self.start_scout(resolver)),
+                    Some(batch) = batches.recv(), if sources != Sources::Unknown => waiting.push(batch),
+                }
+                if may_stream() {
+                    send(output, waiting.drain(..)).await?;
+                }
             }
         };
-        drop(scout);
         waiting.extend(std::iter::from_fn(|| batches.try_recv().ok()));
         // What a client receives before a late error must not depend on how far the engine was ahead of this task.
         if evaluated.is_err() && may_stream() {
             send(output, waiting.drain(..)).await?;
         }
-        let mut evaluation = evaluated.map_err(|error| engine_error(&error, &request.text))?;
+        let mut evaluation = evaluated.map_err(|error| engine_error(&error, &compiled.text))?;
         evaluation.batches.splice(..0, waiting);
-        Ok(evaluation)
+        Ok(Some(evaluation))
     }
 
     async fn finish(
@@ -343,15 +364,11 @@ impl QueryRun<'_> {
             ..Style::default()
         };
         let request = FragmentRequest { sort_keys, style, ..reader.fragment_request(target, Output::Items, None) };
-        let mut merge = Merge::new(reader.start(target, request).await?, reader.error_mapper(&target.request));
+        let merge = Merge::new(reader.start(target, request).await?, reader.error_mapper(&target.request));
         if let Some(sorting) = self.compiled.planned.sorting(target.request.operator) {
             merge.send_sorted(self.coordinator, sorting, reader.scope.current, output).await?;
         } else {
-            while let Some(part) = merge.next(&mut output.summary).await? {
-                if output.send(part.items.into_iter().collect()).await?.is_err() {
-                    break;
-                }
-            }
+            merge.send_merged(output).await?;
         }
         let shards = std::mem::take(&mut output.summary.shards);
         reader.record(

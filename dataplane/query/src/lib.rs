@@ -10,7 +10,7 @@
 //! | `request.rs`, `variables.rs` | what clients ask, and what they get |
 //! | `start.rs`, `endpoint.rs`, `roles.rs`, `interface.rs` | the calls of clients, and the rights with which a query runs |
 //! | `compile/`, `namespaces/` | compiles a query with the stored modules, and the default namespaces of its containers |
-//! | `run.rs`, `query_run.rs`, `here.rs`, `evaluate.rs` | runs the plan on this node, at a strong or a stale timestamp |
+//! | `task.rs`, `run.rs`, `query_run.rs`, `here.rs`, `evaluate.rs` | runs the plan on this node, at a strong or a stale timestamp |
 //! | `resolver/`, `fragments/` | what the engine reads itself, and what it leaves to the shards |
 //! | `results/` | merges and sorts the results of the shards |
 //! | `updates/`, `bulk/` | turns updates into writes; runs an update in resumable batches |
@@ -44,6 +44,7 @@ mod results;
 mod roles;
 mod run;
 mod start;
+mod task;
 mod updates;
 mod variables;
 
@@ -56,4 +57,5 @@ pub use hints::finding::Hint;
 pub use request::{Explanation, QueryRequest, ResultPart, Summary};
 pub use results::batch::{ItemBatch, ItemRun};
 pub use results::spill_space::{SpillFile, SpillSpace};
+pub use task::query_tasks_total;
 pub use variables::Value;

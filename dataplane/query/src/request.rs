@@ -19,6 +19,8 @@ pub struct QueryRequest {
     pub variables: Vec<(QName, Vec<Atomic>)>,
     /// The external variables that contain nodes, maps or arrays, or are null. They take precedence, and are not sent to shards.
     pub structured_variables: Vec<(QName, Sequence)>,
+    /// The size of all variables as the client has sent them.
+    pub variable_bytes: usize,
     /// The container that `collection()` stands for; empty for none.
     pub default_container: String,
     /// Longest result, in items; 0 for the default.

@@ -1,11 +1,11 @@
-//! Runs a query at one timestamp for all shards, strong or stale.
+//! Runs a query at one timestamp for all shards, strong or stale. A strong query that reads no data needs none.
 
 use crate::query_run::QueryRun;
 use crate::results::merge::ResultSender;
 use phoenixmldb_coordinator::documents::read_point::ReadPoint;
 use phoenixmldb_coordinator::documents::stale_attempts::StaleAttempts;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::transport::ReadConsistency;
+use phoenixmldb_protocol::transport::{Read, ReadConsistency, Served};
 use phoenixmldb_xquery::Sources;
 use tokio::time::Instant;
 
@@ -29,6 +29,10 @@ impl QueryRun<'_> {
     async fn run_once(&self, output: &mut ResultSender) -> Result<(), CoordinatorError> {
         let at = self.request.at;
         if self.request.consistency == ReadConsistency::Strong {
+            if at.is_none() && self.compiled.planned.sources() == Sources::None {
+                let served = Served { node: self.coordinator.router().own().to_string(), ..Served::default() };
+                return self.run_at(ReadPoint { read: Read::Newest, served }, output).await;
+            }
             let left = self.deadline.saturating_duration_since(Instant::now());
             return self.run_at(self.coordinator.strong_point(at, left).await?, output).await;
         }

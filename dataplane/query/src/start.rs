@@ -4,17 +4,21 @@
 //! lock on the transaction while its plan is evaluated.
 
 use crate::compile::compiled::{CompiledQuery, plan, with_line_ends};
+use crate::compile::literals::as_written;
 use crate::compile::modules::StoredModules;
 use crate::coordinator::QueryCoordinator;
 use crate::endpoint::{is_single_json, not_single};
 use crate::explain::tree::explain;
 use crate::fragments::pruning::requested_key;
-use crate::limits::{DEADLINE_SLACK_MS, MAX_RESULTS_DEFAULT, RESULT_PIECES_BUFFERED, SLOW_READER_POLL_MS};
+use crate::limits::{
+    DEADLINE_SLACK_MS, MAX_RESULTS_DEFAULT, RESULT_PIECES_BUFFERED, SLOW_READER_POLL_MS, TASKLESS_QUERY_MS_MAX,
+};
 use crate::monitoring::running_queries::{Beginning, RunningQuery};
 use crate::monitoring::slow_queries::Slow;
 use crate::query_run::QueryRun;
 use crate::request::{Explanation, QueryRequest, ResultPart, Summary};
 use crate::results::merge::ResultSender;
+use crate::task::QueryTask;
 use phoenixmldb_coordinator::engine::{RUNNING, run_engine};
 use phoenixmldb_coordinator::transactions::active::TransactionGuard;
 use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
@@ -27,9 +31,9 @@ use phoenixmldb_runtime::threads::Runtime;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_DEFAULT;
 use phoenixmldb_types::{Code, TxnHandle, boxed};
-use phoenixmldb_xquery::NoResolver;
-use phoenixmldb_xquery::Options;
 use phoenixmldb_xquery::functions::parsing::has_parameter_document;
+use phoenixmldb_xquery::{NoResolver, Options, Sources};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -84,7 +88,13 @@ impl QueryCoordinator {
     }
 
     /// Compiles a query, unless this node has done so with the same versions of its modules. Must be called on the runtime.
-    async fn compiled(&self, request: &QueryRequest, deadline: Instant) -> Result<CompiledQuery, CoordinatorError> {
+    /// `written` is its text as the client has sent it.
+    pub(crate) async fn compiled(
+        &self,
+        request: &QueryRequest,
+        written: &str,
+        deadline: Instant,
+    ) -> Result<CompiledQuery, CoordinatorError> {
         if let Some(invocation) = &request.invocation {
             Box::pin(self.check_invocation(invocation, request, deadline)).await?;
         }
@@ -109,18 +119,20 @@ impl QueryCoordinator {
             // Equal bindings can come from different containers.
             return Ok(CompiledQuery { namespaces: defaults.into(), ..known });
         }
-        let text = request.text.clone();
+        let (text, shape) = (request.text.clone(), QueryShape::of(written));
         let compile = move || {
             let planned = plan(&text, &options, &modules).map_err(|error| defaults.explain(modules.explain(error)))?;
             Ok::<_, CoordinatorError>(CompiledQuery {
-                shape: QueryShape::of(&text),
+                shape,
                 text: text.into(),
                 planned,
                 modules: modules.versions.into_inner().into(),
                 endpoint_code,
                 namespaces: defaults.into(),
+                histories: Arc::default(),
             })
         };
+        self.count_compilation();
         let compiled = run_engine(compile).await??;
         if is_cacheable {
             self.compiled_queries().put(&key, &compiled);
@@ -133,8 +145,8 @@ impl QueryCoordinator {
     pub async fn explain(&self, request: QueryRequest) -> Result<Explanation, CoordinatorError> {
         let request = with_line_ends(request);
         requested_key(&request)?;
-        let compiled =
-            self.compiled(&request, Instant::now() + Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT)).await?;
+        let deadline = Instant::now() + Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT);
+        let compiled = self.compiled(&request, &request.text, deadline).await?;
         let plan = explain(self, &compiled, &request).await?;
         Ok(Explanation { plan, is_updating: compiled.planned.query().is_updating() })
     }
@@ -147,7 +159,7 @@ impl QueryCoordinator {
         request: QueryRequest,
         limit: Duration,
     ) -> Result<mpsc::Receiver<Result<ResultPart, CoordinatorError>>, CoordinatorError> {
-        if let Some(at) = request.at {
+        if let Some(at) = request.at.filter(|at| *at != 0) {
             self.check_given_timestamp(at, request.consistency, limit).await?;
         }
         let admitted = self.admit_query(&request, None, limit).await?;
@@ -194,20 +206,24 @@ impl QueryCoordinator {
         guard: Option<TransactionGuard>,
         AdmittedQuery { slot, running, started }: AdmittedQuery,
     ) -> Result<mpsc::Receiver<Result<ResultPart, CoordinatorError>>, CoordinatorError> {
-        let request = with_line_ends(request);
+        let mut request = with_line_ends(request);
         let deadline = started + limit;
         let shards_total = self.router().shards()?.len() as u32;
         let transaction = guard.as_ref().map(|guard| guard.transaction.clone());
         requested_key(&request)?;
+        // A query that reads no data reports this timestamp, and its next page passes it back.
+        let zero = request.at.take_if(|at| *at == 0);
         let compiled = tokio::select! {
             // Without this, each poll draws a random number, and a simulated history depends on when other threads end.
             biased;
-            compiled = self.compiled(&request, deadline) => {
-                compiled.inspect_err(|error| self.record_rejection(&request, error))?
-            }
+            compiled = self.compiled_with_parameters(&mut request, deadline) => compiled,
             // Fetching a module that the query imports can take long.
             () = running.killed() => return Err(CoordinatorError::QueryKilled { documents_changed: 0 }),
         };
+        let (compiled, substitution) = compiled.inspect_err(|error| self.record_rejection(&request, error))?;
+        if let Some(at) = zero.filter(|_| compiled.planned.sources() != Sources::None) {
+            self.check_given_timestamp(at, request.consistency, limit).await?;
+        }
         let query = compiled.planned.query();
         if query.is_updating() {
             let transaction = transaction.as_ref().filter(|_| !request.is_read_only);
@@ -219,7 +235,8 @@ impl QueryCoordinator {
         // A parameter document is read when the query runs.
         let parameters =
             (!has_parameter_document(query.static_context())).then(|| request.style.parameters(query, &NoResolver));
-        let parameters = parameters.transpose().map_err(|error| engine_error(&error, &request.text))?;
+        let parameters = parameters.transpose().map_err(|error| engine_error(&error, &compiled.text));
+        let parameters = parameters.map_err(|error| as_written(error, substitution.as_ref(), &request))?;
         let (sender, receiver) = mpsc::channel(RESULT_PIECES_BUFFERED);
         let summary = Summary { shards_total, kind: "here", ..Summary::default() };
         let items_max = if request.max_results == 0 { MAX_RESULTS_DEFAULT } else { request.max_results };
@@ -243,7 +260,8 @@ impl QueryCoordinator {
         let this = self.clone();
         // A query that another node has forwarded has no account yet.
         let account = phoenixmldb_memory::current().unwrap_or_default();
-        tokio::spawn(account.scope(async move {
+        let is_short = compiled.histories.whole.is_within(Duration::from_millis(TASKLESS_QUERY_MS_MAX));
+        let run = QueryTask::new(account.scope(async move {
             let run = QueryRun {
                 coordinator: &this,
                 request: &request,
@@ -271,6 +289,7 @@ impl QueryCoordinator {
                 }
                 never = hold_while_working(slot, &sender) => match never {},
             };
+            compiled.histories.whole.record(started.elapsed());
             let end = match &ended {
                 Ok(Ok(())) => "answered",
                 Ok(Err(error)) => error.code().name(),
@@ -292,7 +311,7 @@ impl QueryCoordinator {
                 Ok(Err(_)) if Instant::now() + Duration::from_millis(DEADLINE_SLACK_MS) >= deadline => {
                     Err(CoordinatorError::Deadline { limit })
                 }
-                Ok(Err(error)) => Err(error),
+                Ok(Err(error)) => Err(as_written(error, substitution.as_ref(), &request)),
                 Err(_) => Err(CoordinatorError::Deadline { limit }),
             };
             // The work has ended, however long a slow reader takes for the rest.
@@ -301,6 +320,11 @@ impl QueryCoordinator {
             // Fails if the reader has gone.
             drop(sender.send(last).await);
         }));
+        if is_short {
+            run.until_result(&receiver).await;
+        } else {
+            run.spawn();
+        }
         Ok(receiver)
     }
 

@@ -42,6 +42,7 @@ impl QueryRequest {
     /// Binds an external variable. Error: a type is unknown, or a text is not valid for its type.
     pub fn bind(&mut self, name: QName, values: &[Value<'_>]) -> Result<()> {
         let bytes = values.iter().map(|value| value.text.len()).sum();
+        self.variable_bytes += bytes;
         let parsed: Vec<Sequence> =
             run_blocking(bytes, || values.iter().map(|value| value.parse()).collect::<Result<_>>())?;
         let items: Vec<Item> = parsed.iter().flat_map(Sequence::iter).collect();

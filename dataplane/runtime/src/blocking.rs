@@ -2,9 +2,11 @@
 //! it.
 
 use crate::limits::BLOCKING_BYTES_MIN;
+use crate::threads::inline;
 use futures::FutureExt;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_types::panic_message::panic_message;
+use phoenixmldb_xdm::budget::Interruption;
 use std::any::Any;
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -68,6 +70,7 @@ pub(crate) fn is_multi_threaded() -> bool {
 /// Runs CPU work on `bytes` of input. If that is much, the runtime first moves this thread's other tasks to another
 /// thread.
 pub fn run_blocking<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
+    inline::expect_bytes(bytes as u64);
     if bytes >= BLOCKING_BYTES_MIN && is_multi_threaded() {
         return tokio::task::block_in_place(|| run_at_process_priority(work));
     }
@@ -85,7 +88,7 @@ pub fn spawn_scan<T: Send + 'static>(scan: impl FnOnce() -> T + Send + 'static) 
 /// Runs work on data from outside. A panic becomes an error of this request, is logged with its place, and the node
 /// goes on. Data that the work was changing when it panicked must either be thrown away, or be valid after every step.
 pub fn catch_panic<T>(what: &'static str, work: impl FnOnce() -> T) -> Result<T, CoordinatorError> {
-    catch_unwind(AssertUnwindSafe(work)).map_err(|panic| panic_error(what, &*panic))
+    catch_unwind(AssertUnwindSafe(work)).map_err(|panic| panic_error(what, panic))
 }
 
 /// [`catch_panic`] for asynchronous work.
@@ -94,11 +97,12 @@ pub fn catch_panic_async<T>(
     work: impl Future<Output = T>,
 ) -> impl Future<Output = Result<T, CoordinatorError>> {
     // Not an `async fn`: its future would be twice as large, because it holds the argument and the running work.
-    AssertUnwindSafe(work).catch_unwind().map(move |done| done.map_err(|panic| panic_error(what, &*panic)))
+    AssertUnwindSafe(work).catch_unwind().map(move |done| done.map_err(|panic| panic_error(what, panic)))
 }
 
-fn panic_error(what: &'static str, panic: &(dyn Any + Send)) -> CoordinatorError {
-    let reason = format!("internal error on this node: {}", panic_message(panic));
+fn panic_error(what: &'static str, panic: Box<dyn Any + Send>) -> CoordinatorError {
+    let panic = Interruption::pass_on(panic);
+    let reason = format!("internal error on this node: {}", panic_message(&*panic));
     CoordinatorError::Internal { what, reason }
 }
 

@@ -8,6 +8,23 @@ pub const BLOCKING_BYTES_MIN: usize = 256 << 10;
 /// request hardly notices waiting behind one such job.
 pub const SHORT_WORK_MS: u64 = 10;
 
+/// Time for which work may keep a thread that serves connections, in microseconds: a page of an application fits on a slow machine,
+/// and another connection waits no longer than for a write to the disk.
+pub const INLINE_BUDGET_US: u64 = 3_000;
+
+/// The same in checkpoints, which bounds it in a simulation too, whose clock stands still: several for each document of a page.
+pub const INLINE_CHECKPOINTS_MAX: u64 = 2_000;
+
+/// Largest document or variable that such work reads, in bytes: decoding or writing it takes a fraction of the budget.
+pub const INLINE_INPUT_BYTES_MAX: u64 = 128 << 10;
+
+/// Time for which the waiting tasks of a thread may keep it if they all do such work, in microseconds: it is less than the delay at
+/// which admission closes places.
+pub const INLINE_BACKLOG_US_MAX: u64 = 10_000;
+
+/// Most runs that go to the pool after an interruption, in runs: work that is always interrupted then wastes under 2% of its time.
+pub const INLINE_SKIPS_MAX: u32 = 63;
+
 /// Short jobs that run at once for each core, in jobs: the second uses the core while the first waits for the disk.
 pub const SHORT_JOBS_PER_CORE_MAX: usize = 2;
 

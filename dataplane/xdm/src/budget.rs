@@ -11,6 +11,7 @@
 use crate::error::{Error, Result, fail};
 use crate::{Atomic, Str, limits, size};
 use phoenixmldb_memory::{Meter, Shortage};
+use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -80,6 +81,18 @@ impl Limit {
     /// Makes the error for this bound. `message` says what the bound was.
     pub fn exceeded(self, message: impl Into<String>) -> Box<Error> {
         fail(self.code(), message)
+    }
+}
+
+/// The payload with which a host unwinds an evaluation that it will start again on another thread. It is no fault.
+#[derive(Debug)]
+pub struct Interruption;
+
+impl Interruption {
+    /// Continues unwinding if a caught payload is an interruption, and returns any other.
+    #[must_use]
+    pub fn pass_on(payload: Box<dyn Any + Send>) -> Box<dyn Any + Send> {
+        if payload.is::<Self>() { std::panic::resume_unwind(payload) } else { payload }
     }
 }
 

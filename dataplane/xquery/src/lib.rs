@@ -26,6 +26,7 @@ pub mod functions;
 pub mod header_reads;
 pub mod interface;
 pub mod limits;
+pub mod literals;
 mod marklogic;
 pub mod merge_patch;
 mod planned_query;

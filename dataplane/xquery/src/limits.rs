@@ -272,3 +272,9 @@ pub const MERGE_PATCH_LEVELS_MAX: usize = 32;
 
 /// Values of a key of `fn:sort` by which shards rank a page, in values: a longer list is sorted on the coordinator.
 pub(crate) const LIST_SORT_KEYS_MAX: usize = 16;
+
+/// Compared literals that may become variables, in literals: more than an application's query has, and each is one more parameter.
+pub const SUBSTITUTED_LITERALS_MAX: usize = 64;
+
+/// Longest number that may become a variable, in characters: every such number is valid.
+pub const SUBSTITUTED_NUMBER_CHARS_MAX: usize = 18;

@@ -73,6 +73,7 @@ mod scrub;
 mod security;
 mod server_process;
 mod shared;
+mod short_requests;
 mod sign_in;
 mod single_node;
 mod small_nodes;

@@ -54,12 +54,18 @@ impl Servers {
 
     /// Starts three nodes for a test that injects no fault. However busy the machine is, no election should interrupt it.
     pub(crate) async fn steady(shards: u32, flags: &[&str]) -> Self {
-        let mut servers = Self::new(3, shards, flags);
-        for node in &mut servers.cluster.nodes {
+        let mut servers = Self::steady_or_single(3, shards, flags);
+        formed(&mut servers.cluster).await;
+        servers
+    }
+
+    /// As [`Self::new`], with the timeouts of [`Self::steady`] if there are several nodes.
+    pub(crate) fn steady_or_single(nodes: usize, shards: u32, flags: &[&str]) -> Self {
+        let mut servers = Self::new(nodes, shards, flags);
+        for node in servers.cluster.nodes.iter_mut().filter(|_| nodes > 1) {
             node.set_arg("--election-timeout", "4-8s");
             node.set_arg("--heartbeat-interval", "250ms");
         }
-        formed(&mut servers.cluster).await;
         servers
     }
 

@@ -20,6 +20,7 @@ use crate::scale::scaled;
 use phoenixmldb_protocol::cluster_access::ClusterAccess;
 use phoenixmldb_protocol::transport::{FragmentRequest, Stored};
 use phoenixmldb_protocol::trees;
+use phoenixmldb_runtime::threads::inline;
 use phoenixmldb_shard::{meta, read};
 use phoenixmldb_store::content::{self, DamagedBlock};
 use phoenixmldb_store::cursor::ReadAhead;
@@ -540,6 +541,7 @@ impl Document<'_> {
     }
 
     fn count_read(&self) {
+        inline::expect_bytes(self.info.text_bytes);
         if !self.is_read.replace(true) {
             increment(&self.reader.caches.counters.fragment_documents);
         }

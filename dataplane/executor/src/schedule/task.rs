@@ -7,7 +7,7 @@ use super::byte_channel::Sender;
 use super::workers::Turn;
 use crate::error::{Result, canceled};
 use crate::limits::{RECRUIT_INTERVAL_MS, STREAMING_TURN_MS};
-use phoenixmldb_runtime::threads;
+use phoenixmldb_runtime::threads::{self, inline};
 use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,6 +35,7 @@ impl<'a> Task<'a> {
 
     /// Lets other work proceed; call it before each document. Error: the task has been canceled, or lacks memory.
     pub(crate) fn checkpoint(&self) -> Result<()> {
+        inline::checkpoint();
         let now = Instant::now();
         if self.has_sent.get() && self.hand_over_at.is_some_and(|at| now >= at) {
             self.turn.hand_over();

@@ -48,6 +48,7 @@ struct Gauges {
     data_bytes: u64,
     reads: ReadCounts,
     automatic_indexes: u64,
+    compilations: u64,
     admission: AdmissionStatus,
     pinned_ms: u64,
     jobs: BTreeMap<&'static str, JobStatus>,
@@ -189,6 +190,7 @@ impl NodeMetrics {
             automatic_indexes: indexes.filter(|index| index.is_automatic()).count() as u64,
             transactions_prepared: prepared.len() as u64,
             transactions_in_doubt: prepared.iter().filter(|part| is_in_doubt(part.deadline)).count() as u64,
+            compilations: self.replicas.coordinator().map_or(0, |coordinator| coordinator.compilations_total()),
             admission: self.admission.status(),
             latches_waiting,
             writes_in_flight,
@@ -220,6 +222,7 @@ fn families(counters: &NodeCounters, executor: &Executor, gauges: &Gauges) -> Ve
     families.extend(executor.metrics());
     families.extend(pressure::families(gauges.admission));
     families.extend(super::jobs::families(&gauges.jobs));
+    families.extend(super::scheduling::families(gauges.compilations));
     let pinned = Family::gauge(
         "phoenixmldb_pinned_snapshot_age_seconds",
         "Age of the oldest snapshot that a backup has pinned.",

@@ -6,4 +6,5 @@ pub mod document_counts;
 pub mod export;
 mod jobs;
 mod pressure;
+mod scheduling;
 pub mod sliding_window;

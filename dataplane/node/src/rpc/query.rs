@@ -126,6 +126,7 @@ pub(super) fn query_from_wire(
         text,
         variables: Vec::new(),
         structured_variables: Vec::new(),
+        variable_bytes: 0,
         default_container: options.default_container,
         profile: false,
         is_read_only: false,

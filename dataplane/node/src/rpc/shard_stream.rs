@@ -3,7 +3,7 @@
 use crate::limits::{STREAM_CLOSE_MS_MAX, STREAM_PIECE_BYTES_MAX, STREAM_PIECES_QUEUED_MAX};
 use crate::transport::{error_to_wire, failure_to_wire};
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::future::{self, BoxFuture};
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, Stream, StreamExt};
 use phoenixmldb_proto::internal::call_frame::Kind;
@@ -34,50 +34,48 @@ pub(crate) trait CallServer: Send + Sync + 'static {
     ) -> BoxFuture<'_, Result<BoxStream<'static, FragmentsResponse>, Status>>;
 }
 
-/// The way back to the caller of one call.
-struct Replies {
-    id: u64,
-    frames: mpsc::Sender<ReplyFrame>,
+type Frames = BoxStream<'static, ReplyFrame>;
+
+/// The frames of the replies to one call. Each reply comes with whether it is the last.
+fn frames(id: u64, replies: impl Stream<Item = (Reply, bool)> + Send + 'static) -> Frames {
+    let pieces = move |(reply, is_last): (Reply, bool)| {
+        let mut rest = Some(Bytes::from(reply.encode_to_vec()));
+        stream::iter(std::iter::from_fn(move || {
+            let mut piece = rest.take()?;
+            rest = (piece.len() > STREAM_PIECE_BYTES_MAX).then(|| piece.split_off(STREAM_PIECE_BYTES_MAX));
+            let ends_reply = rest.is_none();
+            Some(ReplyFrame { id, piece, ends_reply, ends_call: ends_reply && is_last, is_closing: false })
+        }))
+    };
+    replies.flat_map(pieces).boxed()
 }
 
-impl Replies {
-    /// The queue is short and fair, so the pieces of other calls get between those of a large reply.
-    async fn send(&self, reply: Reply, is_last: bool) {
-        let mut rest = Bytes::from(reply.encode_to_vec());
-        drop(reply);
-        loop {
-            let piece = rest.split_to(rest.len().min(STREAM_PIECE_BYTES_MAX));
-            let ends_reply = rest.is_empty();
-            let frame =
-                ReplyFrame { id: self.id, piece, ends_reply, ends_call: ends_reply && is_last, is_closing: false };
-            if self.frames.send(frame).await.is_err() || ends_reply {
-                return;
-            }
-        }
-    }
+fn failure(status: &Status) -> (Reply, bool) {
+    (Reply { failure: Some(failure_to_wire(status)), ..Reply::default() }, true)
+}
 
-    async fn fail(&self, status: &Status) {
-        self.send(Reply { failure: Some(failure_to_wire(status)), ..Reply::default() }, true).await;
-    }
-
-    /// Responses that are ready together share a reply.
-    async fn send_fragments(&self, mut responses: BoxStream<'static, FragmentsResponse>) {
-        loop {
-            let mut reply = Reply::default();
-            let mut bytes = 0;
-            let mut next = Some(responses.next().await);
-            while let Some(Some(response)) = next {
-                bytes += response.encoded_len();
-                reply.fragments.push(response);
-                next = (bytes < STREAM_PIECE_BYTES_MAX).then(|| responses.next().now_or_never()).flatten();
-            }
-            let is_last = next.is_some();
-            self.send(reply, is_last).await;
-            if is_last {
-                return;
-            }
+/// Responses that are ready together share a reply.
+fn fragment_replies(responses: BoxStream<'static, FragmentsResponse>) -> impl Stream<Item = (Reply, bool)> {
+    stream::unfold(Some(responses), |responses| async move {
+        let mut responses = responses?;
+        let mut reply = Reply::default();
+        let mut bytes = 0;
+        let mut next = Some(responses.next().await);
+        while let Some(Some(response)) = next {
+            bytes += response.encoded_len();
+            reply.fragments.push(response);
+            next = (bytes < STREAM_PIECE_BYTES_MAX).then(|| responses.next().now_or_never()).flatten();
         }
-    }
+        let is_last = next.is_some();
+        Some(((reply, is_last), (!is_last).then_some(responses)))
+    })
+}
+
+/// A call that has not begun.
+struct NewCall {
+    id: u64,
+    frames: Frames,
+    controls: Option<mpsc::UnboundedSender<FragmentsRequest>>,
 }
 
 struct RunningCall {
@@ -95,6 +93,9 @@ struct Session {
     closing: Option<BoxFuture<'static, ()>>,
     /// From then on, calls are refused.
     closed_at: Option<Instant>,
+    /// The call of the last frame, if it is for fragments. Unless more frames have arrived, the stream's own task begins it, and a
+    /// short one so needs no other.
+    newest: Option<NewCall>,
     running: BTreeMap<u64, RunningCall>,
     tasks: JoinSet<()>,
     sender: mpsc::Sender<ReplyFrame>,
@@ -107,10 +108,9 @@ impl Session {
     }
 
     fn accept(&mut self, CallFrame { id, kind }: CallFrame) {
-        let replies = Replies { id, frames: self.sender.clone() };
+        self.newest.take().into_iter().for_each(|call| self.spawn(call));
         let server = self.server.clone();
-        let mut controls = None;
-        let call = match kind {
+        let reply = match kind {
             Some(Kind::Cancel(_)) => return self.running.remove(&id).into_iter().for_each(|call| call.task.abort()),
             Some(Kind::Fragments(control)) if !matches!(control.kind, Some(fragments_request::Kind::Start(_))) => {
                 if let Some(controls) = self.running.get(&id).and_then(|call| call.controls.as_ref()) {
@@ -120,8 +120,8 @@ impl Session {
             }
             Some(Kind::Request(request)) if !self.is_closed() => async move {
                 match server.call(request).await {
-                    Ok(response) => replies.send(Reply { response: Some(response), ..Reply::default() }, true).await,
-                    Err(status) => replies.fail(&status).await,
+                    Ok(response) => (Reply { response: Some(response), ..Reply::default() }, true),
+                    Err(status) => failure(&status),
                 }
             }
             .boxed(),
@@ -129,32 +129,54 @@ impl Session {
                 if !self.is_closed() =>
             {
                 let (sender, receiver) = mpsc::unbounded_channel();
-                controls = Some(sender);
-                async move {
+                let replies = async move {
                     match server.fragments(start, UnboundedReceiverStream::new(receiver).boxed()).await {
-                        Ok(responses) => replies.send_fragments(responses).await,
-                        Err(status) => replies.fail(&status).await,
+                        Ok(responses) => fragment_replies(responses).left_stream(),
+                        Err(status) => stream::iter([failure(&status)]).right_stream(),
                     }
-                }
-                .boxed()
+                };
+                self.newest =
+                    Some(NewCall { id, frames: frames(id, replies.flatten_stream()), controls: Some(sender) });
+                return;
             }
             Some(Kind::Request(_) | Kind::Fragments(_)) | None => {
                 let reason = if self.is_closed() { "the connection is closing" } else { "the call is unknown" };
                 let refusal = Status::from(error_to_wire(TransportError::Unreachable(reason.to_owned())));
-                async move { replies.fail(&refusal).await }.boxed()
+                future::ready(failure(&refusal)).boxed()
             }
         };
+        self.spawn(NewCall { id, frames: frames(id, reply.into_stream()), controls: None });
+    }
+
+    /// The queue is short and fair, so the pieces of other calls get between those of a large reply.
+    fn spawn(&mut self, NewCall { id, mut frames, controls }: NewCall) {
+        let sender = self.sender.clone();
+        let task = self.tasks.spawn(async move {
+            while let Some(frame) = frames.next().await
+                && sender.send(frame).await.is_ok()
+            {}
+        });
         while self.tasks.try_join_next().is_some() {}
-        self.running.insert(id, RunningCall { task: self.tasks.spawn(call), controls });
+        self.running.insert(id, RunningCall { task, controls });
+    }
+
+    /// Begins the newest call, and returns its first frame if that is ready.
+    fn begin_newest(&mut self) -> Option<ReplyFrame> {
+        let mut call = self.newest.take()?;
+        let first = tokio::task::unconstrained(call.frames.next()).now_or_never().flatten();
+        if !first.as_ref().is_some_and(|frame| frame.ends_call) {
+            self.spawn(call);
+        }
+        first
     }
 
     async fn next_frame(&mut self) -> Option<ReplyFrame> {
         loop {
             let is_closed = self.is_closed();
-            if self.running.is_empty() && (self.requests.is_none() || is_closed) {
+            if self.running.is_empty() && self.newest.is_none() && (self.requests.is_none() || is_closed) {
                 return None;
             }
-            let Self { requests, closing, closed_at, replies, .. } = self;
+            let Self { requests, closing, closed_at, newest, replies, .. } = self;
             tokio::select! {
                 biased;
                 Some(()) = async { closing.as_mut()?.await; Some(()) } => {
@@ -168,9 +190,15 @@ impl Session {
                     Some(Err(_)) => return None,
                     None => {
                         self.requests = None;
+                        self.newest.take().into_iter().for_each(|call| self.spawn(call));
                         self.running.values_mut().for_each(|call| call.controls = None);
                     }
                 },
+                () = future::ready(()), if newest.is_some() => {
+                    if let Some(frame) = self.begin_newest() {
+                        return Some(frame);
+                    }
+                }
                 Some(frame) = replies.recv() => {
                     if frame.ends_call {
                         self.running.remove(&frame.id);
@@ -195,6 +223,7 @@ pub(crate) fn serve(
         requests: Some(requests),
         closing: Some(closing),
         closed_at: None,
+        newest: None,
         running: BTreeMap::new(),
         tasks: JoinSet::new(),
         sender,

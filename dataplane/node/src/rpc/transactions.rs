@@ -297,7 +297,7 @@ impl TransactionRpc {
         let query = limits.apply(QueryRequest { peer_address, endpoint, is_read_only: request.read_only, ..query });
         let parts = self
             .coordinator
-            .with(coordinator.clone())
+            .with(coordinator)
             .query_in(txn, query, stamp, limit)
             .await
             .map_err(|error| limits.status(error))?;

@@ -5,6 +5,7 @@ use crate::request::QueryRequest;
 use phoenixmldb_coordinator::limits::QUERY_BYTES_MAX;
 use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
 use phoenixmldb_runtime::query_shape::QueryShape;
+use phoenixmldb_runtime::threads::inline::History;
 use phoenixmldb_types::Timestamp;
 use phoenixmldb_xquery::syntax::normalize_lines;
 use phoenixmldb_xquery::{Options, PlannedQuery, Resolver};
@@ -29,6 +30,23 @@ pub(crate) struct CompiledQuery {
     pub(crate) endpoint_code: Option<[u8; 32]>,
     /// The default namespaces of its containers.
     pub(crate) namespaces: Arc<DefaultNamespaces>,
+    pub(crate) histories: Arc<Histories>,
+}
+
+/// How long the runs of a compiled query have taken, which decides on which threads the next one runs.
+#[derive(Default)]
+pub(crate) struct Histories {
+    /// From its start to its summary, with all waits.
+    pub(crate) whole: History,
+    first_evaluation: History,
+    replay: History,
+}
+
+impl Histories {
+    /// A replay has answers of the shards to work on, and may take much longer than the evaluation that asked for them.
+    pub(crate) const fn of_evaluation(&self, is_replay: bool) -> &History {
+        if is_replay { &self.replay } else { &self.first_evaluation }
+    }
 }
 
 /// Gives each line of a query a single character as its end. The parser does the same, so that places in the query are

@@ -2,5 +2,6 @@
 
 pub(crate) mod cache;
 pub(crate) mod compiled;
+pub(crate) mod literals;
 pub(crate) mod modules;
 pub(crate) mod stylesheet_cache;

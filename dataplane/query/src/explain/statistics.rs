@@ -16,7 +16,7 @@ pub(crate) enum Work {
     QueryCoordinator,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct OperatorStatistics {
     /// Each goes to all shards that the operator reads.
     pub(crate) requests: u64,
@@ -43,7 +43,7 @@ impl OperatorStatistics {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct QueryStatistics {
     pub(crate) operators: BTreeMap<usize, OperatorStatistics>,
     /// The shards that were asked for collections, and for single documents or entries of directories.

@@ -13,6 +13,7 @@ use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::compound::CompoundLookup;
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStart, FragmentStream, Read};
+use phoenixmldb_runtime::threads::inline;
 use phoenixmldb_types::{MapNode, NodeName, ShardId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -47,6 +48,10 @@ impl QueryCoordinator {
         let mut local = self.start_on_followers(shards, request, left).await;
         let others = Vec::from_iter(shards.iter().copied().filter(|shard| !local.contains_key(shard)));
         for (node, shards) in self.by_first_candidate(&others, request) {
+            if node.name != *self.router().own() {
+                // Before the other node does work that an attempt could not wait for.
+                inline::interrupt();
+            }
             let starts = self.transport().clone().fragments(&node, &shards, request, left);
             first_attempts.extend(shards.into_iter().zip(starts.into_iter().map(|start| (node.name.clone(), start))));
         }
@@ -131,7 +136,10 @@ impl QueryCoordinator {
                 groups.entry(node.name.clone()).or_insert((node, Vec::new())).1.push(shard);
             }
         }
-        groups.into_values().collect()
+        let mut groups = Vec::from_iter(groups.into_values());
+        // This node may do its part at once, and the others should have theirs by then.
+        groups.sort_by_key(|(node, _)| node.name == *self.router().own());
+        groups
     }
 }
 

@@ -3,11 +3,11 @@
 //! A request normally blocks the thread of the engine. Two kinds can take long and need no thread while they do, so the
 //! engine hands them to the query's task instead: the result of the whole query, and the first aggregates. For an
 //! aggregate, the evaluation is suspended and then replayed with the answer, which is cheap as long as it has done
-//! little else.
+//! little else. An attempt on the task's own thread cannot block, and so is suspended for remote pages and selections too.
 
 use crate::explain::statistics::Work;
 use crate::fragments::requests::{Target, is_static_error};
-use crate::fragments::selection::Selection;
+use crate::fragments::selection::{SelectedDocuments, Selection};
 use crate::limits::{GROUP_PARTITIONS_MAX, REPLAYED_STEPS_MAX, REPLAYS_MAX};
 use crate::resolver::reader::{ClusterReader, Fetched};
 use crate::results::group_spill::SpilledGroups;
@@ -15,30 +15,52 @@ use crate::results::merge::Partials;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::Output;
-use phoenixmldb_types::DocumentName;
-use phoenixmldb_xdm::error::Result;
+use phoenixmldb_runtime::threads::inline;
+use phoenixmldb_types::{DocumentName, ShardId};
+use phoenixmldb_xdm::error::{Error, Result};
 use phoenixmldb_xdm::{Atomic, Limit, Node, Tree};
 use phoenixmldb_xquery::Sources;
-use phoenixmldb_xquery::fragment::{error_with_code, key_variable};
+use phoenixmldb_xquery::fragment::error_with_code;
 use phoenixmldb_xquery::shards::{
     DocumentAddress, DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// What the engine has left to the query's task.
 pub(crate) enum Handover {
     /// The evaluation has ended, and the items of this fragment are the result.
     Result { target: Target, sort_keys: usize },
-    /// The evaluation has been suspended, and needs these partial results.
-    Aggregate { target: Target, shape: Shape },
+    /// The evaluation has been suspended, and needs an answer of the shards.
+    Question(Question),
+}
+
+pub(crate) struct Question {
+    request: ShardRequest,
+    target: Target,
+    wanted: Wanted,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+enum Wanted {
+    Partials(Shape),
+    Tuples { sort_keys: usize, limit: u64 },
+    Documents,
+}
+
+enum Answer {
+    Partials(Fetched<PartialResults>),
+    Tuples(Fetched<Vec<RankedTuple>>),
+    /// `None` once an evaluation has begun to read them.
+    Documents(Option<Box<Fetched<Selection>>>),
 }
 
 pub(crate) struct ClusterShards {
     pub(crate) reader: ClusterReader,
     pub(crate) handover: Mutex<Option<Handover>>,
     /// The answers for suspended evaluations.
-    answers: Mutex<Vec<(ShardRequest, Fetched<PartialResults>)>>,
+    answers: Mutex<Vec<(ShardRequest, Wanted, Answer)>>,
     /// Their partitions are numbered consecutively.
     spilled: Mutex<Vec<SpilledGroups>>,
     pub(crate) may_deliver: AtomicBool,
@@ -46,20 +68,10 @@ pub(crate) struct ClusterShards {
 
 fn is_same(one: &ShardRequest, other: &ShardRequest) -> bool {
     let values = |request: &ShardRequest| -> Vec<Vec<_>> {
-        let of_engine = request.variables.iter().filter(|(name, _)| *name != key_variable());
-        of_engine.map(|(_, values)| values.iter().map(Atomic::identity).collect()).collect()
+        request.variables.iter().map(|(_, values)| values.iter().map(Atomic::identity).collect()).collect()
     };
-    one.operator == other.operator && one.collection == other.collection && values(one) == values(other)
-}
-
-impl DocumentStream for Selection<'_> {
-    fn next(&mut self) -> Result<Option<Node>> {
-        self.next_document().map_err(|error| self.reader.query_error(error))
-    }
-
-    fn examined(&self) -> u64 {
-        self.examined
-    }
+    let place = |request: &ShardRequest| (request.operator, request.fragment.as_ref().map(Arc::as_ptr));
+    place(one) == place(other) && one.collection == other.collection && values(one) == values(other)
 }
 
 impl ClusterShards {
@@ -73,10 +85,57 @@ impl ClusterShards {
         }
     }
 
+    pub(crate) fn has_answers(&self) -> bool {
+        !self.answers.lock().is_empty()
+    }
+
+    /// Takes over what the shards have answered to another reader. Its selections have nodes of its own, and are left behind.
+    pub(crate) fn take_answers_of(&self, other: &Self) {
+        let mut answers = std::mem::take(&mut *other.answers.lock());
+        answers.retain(|(_, wanted, _)| *wanted != Wanted::Documents);
+        *self.answers.lock() = answers;
+        *self.spilled.lock() = std::mem::take(&mut other.spilled.lock());
+        self.may_deliver.store(other.may_deliver.load(Ordering::Relaxed), Ordering::Relaxed);
+    }
+
     /// Gets the answer for the next replay.
-    pub(crate) async fn answer(&self, target: Target, shape: &Shape) {
-        let rows = self.fetch_partial_results(&target, shape).await;
-        self.answers.lock().push((target.request, rows));
+    pub(crate) async fn answer(&self, Question { request, target, wanted }: Question) {
+        let answer = match &wanted {
+            Wanted::Partials(shape) => Answer::Partials(self.fetch_partial_results(&target, shape).await),
+            Wanted::Tuples { sort_keys, limit } => {
+                Answer::Tuples(Box::pin(self.reader.page_tuples(&target, *sort_keys, *limit)).await)
+            }
+            Wanted::Documents => Answer::Documents(Some(Box::pin(Selection::start(&self.reader, target)).await.into())),
+        };
+        self.answers.lock().push((request, wanted, answer));
+    }
+
+    /// The answer to an earlier question of this evaluation.
+    fn answered(&self, request: &ShardRequest, wanted: &Wanted) -> Option<Answer> {
+        let mut answers = self.answers.lock();
+        let (.., answer) = answers.iter_mut().find(|(asked, known, _)| known == wanted && is_same(asked, request))?;
+        Some(match answer {
+            Answer::Partials(rows) => Answer::Partials(rows.clone()),
+            Answer::Tuples(tuples) => Answer::Tuples(tuples.clone()),
+            Answer::Documents(selection) => Answer::Documents(selection.take()),
+        })
+    }
+
+    fn may_suspend(&self) -> bool {
+        self.answers.lock().len() < REPLAYS_MAX && !self.reader.has_fetched.load(Ordering::Relaxed)
+    }
+
+    /// Whether this is an attempt that would end when it waits for another node.
+    fn should_suspend_for(&self, target: &Target) -> bool {
+        let router = self.reader.coordinator.router();
+        let is_remote = |shard: &ShardId| router.leader(*shard).as_ref() != Some(router.own());
+        inline::is_running() && self.may_suspend() && target.shards.iter().any(is_remote)
+    }
+
+    /// Returns the error that ends the evaluation.
+    fn suspend(&self, request: &ShardRequest, target: Target, wanted: Wanted) -> Box<Error> {
+        *self.handover.lock() = Some(Handover::Question(Question { request: request.clone(), target, wanted }));
+        Limit::Cancelled.exceeded("the evaluation waits for the shards")
     }
 
     async fn fetch_partial_results(&self, target: &Target, shape: &Shape) -> Fetched<PartialResults> {
@@ -133,20 +192,26 @@ impl ClusterShards {
 impl Shards for ClusterShards {
     fn select(&self, request: &ShardRequest) -> Result<Box<dyn DocumentStream + '_>> {
         let reader = &self.reader;
-        let container = reader.container_of(request.collection.as_deref())?;
-        let selection =
-            self.wait(async { Selection::start(reader, reader.target(&container, request).await?).await })?;
+        let selection = match self.answered(request, &Wanted::Documents) {
+            Some(Answer::Documents(Some(selection))) => selection.map_err(|error| reader.query_error(error))?,
+            _ => {
+                let container = reader.container_of(request.collection.as_deref())?;
+                let target = self.wait(reader.target(&container, request))?;
+                // The documents of a transaction are decoded on the thread of the engine.
+                if self.should_suspend_for(&target) && !reader.is_written(&target.container, "") {
+                    return Err(self.suspend(request, target, Wanted::Documents));
+                }
+                self.wait(Selection::start(reader, target))?
+            }
+        };
         reader.statistics.lock().work = Some(Work::QueryCoordinator);
         reader.has_fetched.store(true, Ordering::Relaxed);
-        Ok(Box::new(selection))
+        Ok(Box::new(SelectedDocuments { reader, selection }))
     }
 
     fn partial_results(&self, request: &ShardRequest, shape: &Shape, steps: u64) -> Result<Option<PartialResults>> {
-        let (answer, replays) = {
-            let answers = self.answers.lock();
-            (answers.iter().find(|(known, _)| is_same(known, request)).map(|(_, rows)| rows.clone()), answers.len())
-        };
-        if let Some(rows) = answer {
+        let wanted = Wanted::Partials(shape.clone());
+        if let Some(Answer::Partials(rows)) = self.answered(request, &wanted) {
             // The query's only source has been read, so its items may leave. It is not replayed after that.
             if self.reader.scope.query.as_ref().is_some_and(|query| query.planned.sources() == Sources::One) {
                 self.reader.has_fetched.store(true, Ordering::Relaxed);
@@ -154,9 +219,8 @@ impl Shards for ClusterShards {
             return self.pushed_rows(request, shape, rows);
         }
         let Some(target) = self.pushed_target(request)? else { return Ok(None) };
-        if replays < REPLAYS_MAX && steps <= REPLAYED_STEPS_MAX && !self.reader.has_fetched.load(Ordering::Relaxed) {
-            *self.handover.lock() = Some(Handover::Aggregate { target, shape: shape.clone() });
-            return Err(Limit::Cancelled.exceeded("the evaluation waits for the shards"));
+        if steps <= REPLAYED_STEPS_MAX && self.may_suspend() {
+            return Err(self.suspend(request, target, wanted));
         }
         self.pushed_rows(request, shape, self.reader.runtime.block_on(self.fetch_partial_results(&target, shape)))
     }
@@ -167,7 +231,14 @@ impl Shards for ClusterShards {
     }
 
     fn first_tuples(&self, request: &ShardRequest, sort_keys: usize, limit: u64) -> Result<Option<Vec<RankedTuple>>> {
+        let wanted = Wanted::Tuples { sort_keys, limit };
+        if let Some(Answer::Tuples(tuples)) = self.answered(request, &wanted) {
+            return self.pushed(request, tuples);
+        }
         let Some(target) = self.pushed_target(request)? else { return Ok(None) };
+        if self.should_suspend_for(&target) {
+            return Err(self.suspend(request, target, wanted));
+        }
         self.pushed(request, self.reader.runtime.block_on(self.reader.page_tuples(&target, sort_keys, limit)))
     }
 

@@ -15,6 +15,7 @@ use phoenixmldb_runtime::threads;
 use phoenixmldb_shard::Change;
 use phoenixmldb_types::{DocumentName, MapContainer, ShardId};
 use phoenixmldb_xdm::Node;
+use phoenixmldb_xquery::shards::DocumentStream;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use tokio::time::Instant;
@@ -26,8 +27,7 @@ struct ShardCursor {
     arrived: VecDeque<SelectedDocument>,
 }
 
-pub(crate) struct Selection<'r> {
-    pub(crate) reader: &'r ClusterReader,
+pub(crate) struct Selection {
     operator: usize,
     container: MapContainer,
     cursors: Vec<ShardCursor>,
@@ -37,18 +37,34 @@ pub(crate) struct Selection<'r> {
     written_sent: usize,
     rows: u64,
     /// The documents that the shards which have finished have read.
-    pub(crate) examined: u64,
+    examined: u64,
 }
 
-impl Drop for Selection<'_> {
-    fn drop(&mut self) {
-        self.reader.statistics.lock().operator(self.operator).rows += self.rows;
+/// A selection as the engine reads it.
+pub(crate) struct SelectedDocuments<'r> {
+    pub(crate) reader: &'r ClusterReader,
+    pub(crate) selection: Selection,
+}
+
+impl DocumentStream for SelectedDocuments<'_> {
+    fn next(&mut self) -> phoenixmldb_xdm::error::Result<Option<Node>> {
+        self.selection.next_document(self.reader).map_err(|error| self.reader.query_error(error))
+    }
+
+    fn examined(&self) -> u64 {
+        self.selection.examined
     }
 }
 
-impl<'r> Selection<'r> {
+impl Drop for SelectedDocuments<'_> {
+    fn drop(&mut self) {
+        self.reader.statistics.lock().operator(self.selection.operator).rows += self.selection.rows;
+    }
+}
+
+impl Selection {
     /// Waits for the first answer of every shard.
-    pub(crate) async fn start(reader: &'r ClusterReader, mut target: Target) -> Fetched<Self> {
+    pub(crate) async fn start(reader: &ClusterReader, mut target: Target) -> Fetched<Self> {
         let written = reader.written_documents(&target).await?;
         loop {
             let output = Output::Documents { for_update: reader.scope.is_updating };
@@ -57,7 +73,6 @@ impl<'r> Selection<'r> {
             reader.statistics.lock().operator(target.request.operator).waited += begun.elapsed();
             let cursor = |(shard, stream)| ShardCursor { shard, stream: Some(stream), arrived: VecDeque::new() };
             let mut selection = Self {
-                reader,
                 operator: target.request.operator,
                 container: target.container.clone(),
                 cursors: streams.into_iter().map(cursor).collect(),
@@ -67,7 +82,7 @@ impl<'r> Selection<'r> {
                 rows: 0,
                 examined: 0,
             };
-            match selection.receive_all().await {
+            match selection.receive_all(reader).await {
                 // More documents never change a result, so a filter that a shard cannot run is left out.
                 Err(CoordinatorError::Query { .. }) if target.request.fragment.take().is_some() => {
                     target.request.variables.clear()
@@ -77,15 +92,15 @@ impl<'r> Selection<'r> {
         }
     }
 
-    async fn receive_all(&mut self) -> Fetched<()> {
+    async fn receive_all(&mut self, reader: &ClusterReader) -> Fetched<()> {
         for index in 0..self.cursors.len() {
-            self.receive(index).await?;
+            self.receive(reader, index).await?;
         }
         Ok(())
     }
 
     /// Waits until a cursor has a document or has ended.
-    async fn receive(&mut self, index: usize) -> Fetched<()> {
+    async fn receive(&mut self, reader: &ClusterReader, index: usize) -> Fetched<()> {
         let begun = Instant::now();
         let cursor = &mut self.cursors[index];
         while let (true, Some(stream)) = (cursor.arrived.is_empty(), &mut cursor.stream) {
@@ -99,17 +114,16 @@ impl<'r> Selection<'r> {
                 cursor.stream = None;
                 self.examined += summary.documents;
                 summary.found_by += "; matches sent to the coordinator";
-                self.reader.statistics.lock().operator(self.operator).add(cursor.shard, summary);
+                reader.statistics.lock().operator(self.operator).add(cursor.shard, summary);
             }
         }
         self.next.extend(cursor.arrived.front().map(|first| Reverse((first.stored.name.clone(), index))));
-        self.reader.statistics.lock().operator(self.operator).waited += begun.elapsed();
+        reader.statistics.lock().operator(self.operator).waited += begun.elapsed();
         Ok(())
     }
 
     /// The root of the next document. Blocks the thread.
-    pub(crate) fn next_document(&mut self) -> Fetched<Option<Node>> {
-        let reader = self.reader;
+    fn next_document(&mut self, reader: &ClusterReader) -> Fetched<Option<Node>> {
         loop {
             if let Some((name, root)) = self.written.get(self.written_sent)
                 && self.next.peek().is_none_or(|Reverse((stored, _))| name < stored)
@@ -123,7 +137,7 @@ impl<'r> Selection<'r> {
                 (cursor.shard, cursor.arrived.pop_front().expect("the heap names arrived documents"));
             match cursor.arrived.front() {
                 Some(next) => self.next.push(Reverse((next.stored.name.clone(), index))),
-                None => reader.runtime.block_on(self.receive(index))?,
+                None => reader.runtime.block_on(self.receive(reader, index))?,
             }
             self.rows += 1;
             // A write hides the stored document, even if it has moved it to a shard that the query does not read.
@@ -154,6 +168,7 @@ impl ClusterReader {
             return Ok(Some(known));
         }
         threads::checkpoint();
+        threads::inline::expect_bytes(stored.bytes);
         phoenixmldb_memory::check()?;
         let projector = self.projector_for(&stored);
         let mut tree = match content {

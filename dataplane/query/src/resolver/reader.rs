@@ -26,7 +26,7 @@ use phoenixmldb_protocol::kept_trees::{KeptTree, KeptTrees};
 use phoenixmldb_protocol::transport::{ContentWanted, Read, SelectedDocument, Stored};
 use phoenixmldb_protocol::trees::{is_of_container, tree, unreadable};
 use phoenixmldb_protocol::uris::{is_absolute, path_of, require_internal};
-use phoenixmldb_runtime::threads::Runtime;
+use phoenixmldb_runtime::threads::{Runtime, inline};
 use phoenixmldb_shard::Change;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN;
@@ -322,6 +322,7 @@ impl ClusterReader {
             }
             refuse_binary(&info)?;
             let text_bytes = info.stored.bytes;
+            inline::expect_bytes(text_bytes);
             let Some(content) = content else {
                 let Some(kept) = usable.take().filter(|kept| kept.version == info.stored.version) else { continue };
                 return Ok(self.sees(container, &kept.tree).then(|| self.register(container, key, &kept.tree)));
@@ -365,6 +366,7 @@ impl ClusterReader {
         content: EncodedDocument,
     ) -> Fetched<Option<Node>> {
         let key = DocumentKey { container: container.id, name: stored.name.clone() };
+        inline::expect_bytes(stored.bytes);
         phoenixmldb_memory::expect(stored.bytes)?;
         let tree = tree(container.name.as_str(), stored, &content).map_err(unreadable)?;
         if !self.sees(container, &tree) {

@@ -1,9 +1,10 @@
-//! Resolves the URIs in a query to documents of the cluster. Its methods block the query's thread, which is not a thread
-//! of the runtime.
+//! Resolves the URIs in a query to documents of the cluster. Its methods block the query's thread, or end an attempt on a
+//! thread of the runtime.
 
 use crate::compile::modules::StoredModules;
 use crate::compile::stylesheet_cache::CompiledStylesheet;
 use crate::coordinator::QueryCoordinator;
+use crate::explain::statistics::QueryStatistics;
 use crate::fragments::operators::ClusterShards;
 use crate::request::QueryRequest;
 use crate::resolver::application_files::ApplicationFiles;
@@ -17,6 +18,7 @@ use parking_lot::Mutex;
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::transport::{Output, Read, ReadConsistency};
 use phoenixmldb_protocol::uris::{document_uri, require_internal};
+use phoenixmldb_runtime::threads::inline;
 use phoenixmldb_schema::QuerySchemas;
 use phoenixmldb_types::{ContainerName, MediaType, content_type};
 use phoenixmldb_xdm::error::{Cause, Result, fail};
@@ -99,6 +101,16 @@ impl ClusterResolver {
         let files = invocation.as_ref().and_then(|invocation| invocation.code.files.clone()).map(ApplicationFiles::new);
         let role = self.reader().coordinator.lent_role(request);
         Self { invocation, files, role, ..self }
+    }
+
+    /// A resolver that knows nothing of an interrupted evaluation. `statistics` are those from before it.
+    pub(crate) fn restarted(&self, request: &QueryRequest, statistics: QueryStatistics) -> Self {
+        let old = self.reader();
+        let new = Self::new(old.coordinator.clone(), old.scope.clone()).for_endpoint(request);
+        new.shards.take_answers_of(&self.shards);
+        *new.reader().statistics.lock() = statistics;
+        old.report_reads(&mut new.reader().reads.lock());
+        new
     }
 
     fn files_for(&self, uri: &str) -> Option<&ApplicationFiles> {
@@ -295,7 +307,10 @@ impl Resolver for ClusterResolver {
     }
 
     fn cached_stylesheet(&self, key: &str) -> Option<CompiledStylesheet> {
-        self.stylesheets.get(self.reader(), key)
+        self.stylesheets.get(self.reader(), key).or_else(|| {
+            inline::interrupt();
+            None
+        })
     }
 
     fn cache_stylesheet(&self, key: &str, stylesheet: CompiledStylesheet, size_bytes: usize) {
@@ -310,6 +325,7 @@ impl Resolver for ClusterResolver {
         if self.scout.is_some() {
             return Ok(Sequence::Empty);
         }
+        inline::interrupt();
         self.schemas.validate(self.reader().coordinator.validators(), node, schema, ignored, context)
     }
 
@@ -344,6 +360,7 @@ impl Resolver for ClusterResolver {
     }
 
     fn module(&self, namespace: &str, hints: &[Str]) -> Result<Vec<(Option<Str>, String)>> {
+        inline::interrupt();
         if let Some(role) = &self.role {
             let code = self.invocation.as_ref().map(|invocation| &*invocation.code);
             return Ok(vec![self.reader().approved_module(role, code, namespace)?]);

@@ -10,7 +10,9 @@
 //! exceeds its share of memory spills to disk.
 
 use crate::coordinator::QueryCoordinator;
-use crate::limits::{QUERY_MEMORY_PER_GROUP_BYTES, SORT_MEMORY_BYTES_MAX, SPILL_RECORD_BYTES, SPILL_RUN_BYTES_MIN};
+use crate::limits::{
+    QUERY_MEMORY_PER_GROUP_BYTES, SORT_MEMORY_BYTES_MAX, SPILL_RECORD_BYTES, SPILL_RUN_BYTES_MIN, TASK_SORTED_ROWS_MAX,
+};
 use crate::monitoring::running_queries::Sent;
 use crate::request::{ResultPart, Summary};
 use crate::results::batch::ItemBatch;
@@ -20,7 +22,7 @@ pub(crate) use crate::results::partial_groups::PartialColumn;
 use crate::results::partial_groups::{FoldedGroups, Partial, size_of_tuple, sort_by_document};
 use crate::results::spill::{Order, Row, SpilledRows};
 use crate::results::spill_space::SpillSpace;
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
 use phoenixmldb_coordinator::engine::run_engine;
 use phoenixmldb_memory::ledger;
 use phoenixmldb_protocol::error::CoordinatorError;
@@ -28,6 +30,7 @@ use phoenixmldb_protocol::item_size;
 use phoenixmldb_protocol::items::{OutputForm, ResultItem};
 use phoenixmldb_protocol::transport::{FragmentPart, FragmentStream, TransportError, Tuple};
 use phoenixmldb_runtime::blocking::run_blocking;
+use phoenixmldb_runtime::limits::BLOCKING_BYTES_MIN;
 use phoenixmldb_types::ShardId;
 use phoenixmldb_xdm::Atomic;
 use phoenixmldb_xdm::atomic::{Identity, Moment};
@@ -67,10 +70,14 @@ impl ResultSender {
         self.summary = Summary { shards_total, kind, ..Summary::default() };
     }
 
+    fn is_exceeded_by(&self, batch: &ItemBatch) -> bool {
+        batch.lengths.len() as u64 > self.items_max - self.summary.items
+    }
+
     /// Sends one piece. Error: the result is too long.
     pub(crate) async fn send(&mut self, mut batch: ItemBatch) -> Result<Result<(), ReaderDone>, CoordinatorError> {
         let room = self.items_max - self.summary.items;
-        let full = batch.lengths.len() as u64 > room;
+        let full = self.is_exceeded_by(&batch);
         if full && !self.truncate {
             return Err(CoordinatorError::TooManyResults { max: self.items_max });
         }
@@ -280,6 +287,28 @@ impl Merge {
         })
     }
 
+    /// Sends the result in the order of the documents. Parts that have arrived together share a piece.
+    pub(crate) async fn send_merged(mut self, output: &mut ResultSender) -> Result<(), CoordinatorError> {
+        let mut batch = ItemBatch::default();
+        loop {
+            let next = match batch.lengths.is_empty() {
+                true => Some(self.next(&mut output.summary).await),
+                false if batch.is_full() || output.is_exceeded_by(&batch) => None,
+                false => self.next(&mut output.summary).now_or_never(),
+            };
+            if let Some(Ok(Some(part))) = next {
+                part.items.into_iter().for_each(|item| batch.push(item));
+                continue;
+            }
+            if !batch.lengths.is_empty() && output.send(std::mem::take(&mut batch)).await?.is_err() {
+                return Ok(());
+            }
+            if let Some(ended) = next {
+                return ended.map(drop);
+            }
+        }
+    }
+
     /// Sorts the whole result and sends it. Errors: those of the sort keys, without a position; the result has too many
     /// items; there is no room for its temporary file.
     pub(crate) async fn send_sorted(
@@ -330,7 +359,8 @@ impl Merge {
             None => {
                 let (keys, mut results): (Vec<SortKeys>, Vec<Vec<ResultItem>>) =
                     pending.rows.into_iter().map(|row| (row.keys, row.items)).unzip();
-                let positions = run_engine(move || order(keys)).await??;
+                let is_short = keys.len() <= TASK_SORTED_ROWS_MAX && pending.bytes < BLOCKING_BYTES_MIN as u64;
+                let positions = if is_short { order(keys)? } else { run_engine(move || order(keys)).await?? };
                 output.send_all(positions.into_iter().flat_map(|at| std::mem::take(&mut results[at]))).await
             }
         }

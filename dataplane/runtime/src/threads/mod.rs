@@ -10,14 +10,18 @@
 //!
 //! The right to run is a lease. Work that blocks without saying so, or never reaches a [`checkpoint`], therefore delays others
 //! only briefly, and cannot deadlock.
+//!
+//! The shortest work needs no thread of its own; see [`inline`].
 
 pub mod executor;
 mod handle;
+pub mod inline;
 mod lanes;
 mod pool;
 mod turn;
 
 use crate::blocking::{is_multi_threaded, run_at_process_priority, run_blocking};
+use futures::FutureExt;
 use phoenixmldb_memory::Account;
 use phoenixmldb_xdm::QueryBudget;
 use pool::{Job, POOL};
@@ -33,6 +37,7 @@ pub use turn::{checkpoint, waiting};
 
 /// Runs work for the current request, or for an account of its own. Must be called within the runtime.
 pub fn spawn(work: impl FnOnce() + Send + 'static) {
+    JOBS.fetch_add(1, Ordering::Relaxed);
     let account = phoenixmldb_memory::current().unwrap_or_default();
     if let Some(executor) = executor::installed() {
         return executor.spawn(Box::new(move || account.enter(work)));
@@ -67,6 +72,7 @@ pub fn spawn_dedicated(name: String, work: impl FnOnce() + Send + 'static) -> st
 
 /// Blocks this thread on a future that other threads complete. Unlike [`Runtime::block_on`], it needs no runtime.
 pub fn block_on<F: Future>(future: F) -> F::Output {
+    inline::interrupt();
     match executor::installed() {
         Some(executor) => executor::block_on(&*executor, future),
         None => futures::executor::block_on(future),
@@ -75,6 +81,7 @@ pub fn block_on<F: Future>(future: F) -> F::Output {
 
 /// Does one step of work that no client waits for, or that is known to be long, in the long lane.
 pub fn run_in_background<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    inline::interrupt();
     if !is_multi_threaded() {
         return work();
     }
@@ -102,6 +109,14 @@ pub fn run_in_background<T: Send>(work: impl FnOnce() -> T + Send) -> T {
         })
     });
     done.unwrap_or_else(|panic| std::panic::resume_unwind(panic)).expect("the work runs on exactly one thread")
+}
+
+static JOBS: AtomicU64 = AtomicU64::new(0);
+
+/// The jobs that have been given to the pool.
+#[must_use]
+pub fn jobs_total() -> u64 {
+    JOBS.load(Ordering::Relaxed)
 }
 
 static FAILED_STARTS: AtomicU64 = AtomicU64::new(0);
@@ -183,7 +198,12 @@ impl Runtime {
         &self.0
     }
 
+    /// Within an [`inline`] attempt, a future that is not ready is dropped, and the attempt ends.
     pub fn block_on<F: Future>(&self, future: F) -> F::Output {
+        if inline::is_running() {
+            // The runtime would otherwise make a task yield that has received many messages.
+            return tokio::task::unconstrained(future).now_or_never().unwrap_or_else(|| inline::unwind());
+        }
         if let Some(executor) = executor::installed() {
             return executor::block_on(&*executor, future);
         }

@@ -1,5 +1,6 @@
 //! What one thread does at a checkpoint and around a wait. On a thread without a job, nothing.
 
+use super::inline;
 use super::lanes::LeaseId;
 use super::pool::{POOL, Started};
 use crate::blocking::set_priority_below_process;
@@ -92,6 +93,7 @@ pub(super) fn is_long() -> bool {
 
 /// Lets other work go first if this work has had its turn. Long loops should call it at least every millisecond.
 pub fn checkpoint() {
+    inline::checkpoint();
     let Some(mut progress) = PROGRESS.get() else { return };
     let now = Instant::now();
     if now < progress.until {
@@ -128,6 +130,7 @@ pub(super) fn resume() {
 
 /// Lets other work run while this thread blocks.
 pub fn waiting<T>(wait: impl FnOnce() -> T) -> T {
+    inline::interrupt();
     pause();
     let result = wait();
     resume();

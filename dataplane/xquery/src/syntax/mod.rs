@@ -12,7 +12,9 @@ mod parse;
 pub use cursor::locate;
 pub use directive::Directive;
 pub use parse::parse_leniently;
-pub(crate) use parse::{SELECT, SELECT_WITHOUT, WITH_OPTIONS, parse_enclosed_xpath, parse_selection, parse_xpath};
+pub(crate) use parse::{
+    SELECT, SELECT_WITHOUT, WITH_OPTIONS, body_offset, parse_enclosed_xpath, parse_selection, parse_xpath,
+};
 pub use parse::{normalize_lines, parse_extended_xpath, parse_module, parse_sequence_type};
 
 /// Writes a text as a string literal, with its quotes.

@@ -64,6 +64,14 @@ fn parse(text: &str, uri: Option<&Str>, findings: &mut Option<Vec<Error>>) -> Re
     module.map_err(|error| placed(error, &text, uri))
 }
 
+/// Where the body of a main module begins. The text must have normalized line ends.
+pub(crate) fn body_offset(text: &str) -> Result<usize> {
+    let mut cursor = Cursor::new(text);
+    cursor.is_basex = Directive::of(text).is_some();
+    for_tree(|| cursor.version().and_then(|_| cursor.prolog()))?;
+    Ok(cursor.pos)
+}
+
 /// Parses a sequence type that stands alone.
 pub fn parse_sequence_type(text: &str) -> Result<SequenceType> {
     let mut cursor = Cursor::new(text);

@@ -43,6 +43,9 @@ const CONTAINERS: &[Definition] = &[
 /// second, they are still large, but their values fit. With the third, they are small.
 const CACHE_BYTES: [u64; 3] = [48 << 10, 256 << 10, 8 << 20];
 
+/// Each round has one of them. Work never runs on the thread of its connection, always does, or starts over at some point.
+const INLINE_BUDGETS: [&str; 4] = ["zero", "random", "unlimited", "random"];
+
 /// Names repeat, so these leave about 110 documents in a container.
 const INITIAL_PUTS: usize = 200;
 
@@ -120,14 +123,16 @@ async fn run(seed: u64, checks: &mut Checks) {
     let mut containers = Vec::new();
     let mut cache_sizes = CACHE_BYTES;
     cache_sizes.shuffle(&mut random);
+    let first_budget = random.random_range(0..INLINE_BUDGETS.len());
     let first_with_columns = if is_long_run() && seed.is_multiple_of(2) { 0 } else { cache_sizes.len() };
     for (round, cache_bytes) in cache_sizes.into_iter().chain([cache_sizes[0]]).enumerate() {
         if round == first_with_columns {
             servers.enable_columns();
         }
 
-        println!("restart with a cache of {cache_bytes} bytes");
-        servers.restart(cache_bytes).await;
+        let inline_budget = INLINE_BUDGETS[(round + first_budget) % INLINE_BUDGETS.len()];
+        println!("restart with a cache of {cache_bytes} bytes, and the inline budget {inline_budget}");
+        servers.restart(cache_bytes, inline_budget).await;
         if containers.is_empty() {
             for definition in CONTAINERS {
                 let mut container = Container::create(servers.client(), definition, random.random()).await;

@@ -34,8 +34,9 @@ impl ScaledServers {
         self.set_variable("PHOENIXMLDB_SCALE_COLUMNS", "1");
     }
 
-    /// Kills all nodes, and starts them with a document cache of this size.
-    pub(super) async fn restart(&mut self, cache_bytes: u64) {
+    /// Kills all nodes, and starts them with a document cache of this size, and this budget for inline attempts.
+    pub(super) async fn restart(&mut self, cache_bytes: u64, inline_budget: &str) {
+        self.set_variable("PHOENIXMLDB_SCALE_INLINE", inline_budget);
         self.set_variable("PHOENIXMLDB_SCALE_DOWN", &cache_bytes.to_string());
         self.servers.restart().await;
     }
