@@ -98,7 +98,7 @@ public abstract partial class DocumentOperations
             ["hints"] = options is { Hints: true } ? true : null,
             ["allowPartial"] = options is { AllowPartial: true } ? true : null,
         };
-        return request.With(options).WithHeader("Accept", accept) with
+        return request.With(options).WithHeader("Accept", accept).WithHeader("Prefer", "short-summary") with
         {
             Body = Body.Of(body.WithoutNulls()),
             Timeout = options?.Timeout is { } timeout ? Limits.CheckTimeout(timeout, nameof(options.Timeout)) : null,

@@ -163,6 +163,8 @@ pub(crate) struct ResultWriter {
     pub(crate) offset: u64,
     /// The items are serialized by the method `auto`, so nodes are well-formed XML.
     pub(crate) embeds_nodes: bool,
+    /// The summary has no entry for each shard. Together they are longer than the result of a lookup.
+    pub(crate) omits_shards: bool,
     pub(crate) commit_timestamp: Option<u64>,
     /// The separator and the encoding that the query declares for the text format.
     form: Option<Box<Parameters>>,
@@ -187,6 +189,7 @@ impl ResultWriter {
             joiner: ItemJoiner::default(),
             offset: 0,
             embeds_nodes: false,
+            omits_shards: false,
             commit_timestamp: None,
             form: None,
             read: None,
@@ -323,7 +326,8 @@ impl ResultWriter {
         let Some(summary) = message.summary else { return Ok(None) };
         // The audit log records a query as cancelled unless its stream is read to the end.
         messages.next().await.transpose()?;
-        let summary = QuerySummary { items: self.written, ..summary };
+        let shards = if self.omits_shards { Vec::new() } else { summary.shards };
+        let summary = QuerySummary { items: self.written, shards, ..summary };
         if self.has_text
             && !self.omits_last_line_end
             && self.form.as_ref().is_some_and(|form| form.item_separator.is_some())

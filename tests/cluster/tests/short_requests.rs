@@ -154,3 +154,18 @@ async fn a_query_without_data_reports_and_accepts_the_timestamp_zero() {
         assert!(Query::new(text).at(Some(0)).ask(&servers.client).await.texts().is_err(), "{text}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_short_summary_has_no_entries_for_the_shards() {
+    let _turn = turn().await;
+    let servers = with_orders(1).await;
+    for (preference, entries) in [("value-types", 6), ("value-types, Short-Summary", 0)] {
+        let request = request(&servers.endpoints()[0], "POST /v1/query").header("Accept", "application/json");
+        let page = request.header("Prefer", preference).body("application/xquery", SHORT_QUERIES[1].0).send().await;
+        let summary = &serde_json::from_str::<serde_json::Value>(&page.body).unwrap()["summary"];
+        assert_eq!(
+            (summary["shards"].as_array().unwrap().len(), summary["shardsQueried"].as_u64()),
+            (entries, Some(6))
+        );
+    }
+}

@@ -98,7 +98,7 @@ def query_request(
         f"/v1/{route}",
         Effect.UNREPEATABLE if route == "update" else Effect.READ,
         {"consistency": consistency},
-        headers={"Content-Type": JSON, "Accept": accept, "Prefer": "value-types"},
+        headers={"Content-Type": JSON, "Accept": accept, "Prefer": "value-types, short-summary"},
         body=json.dumps({"query": query, **(defaults or {}), **members}).encode(),
         timeout_s=None if timeout_s is None else checked_timeout("timeout", timeout_s),
         advise=functools.partial(_advise_tuple, variables or {}),

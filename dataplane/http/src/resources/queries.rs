@@ -26,8 +26,9 @@ use serde_json::{Value, json};
 
 const METHODS: [&str; 8] = ["auto", "xml", "json", "text", "adaptive", "html", "xhtml", "csv"];
 
-/// A preference (RFC 7240) and not a parameter, so that a client can send it to nodes that do not know it.
+/// These are preferences (RFC 7240) and not parameters, so that a client can send them to nodes that do not know them.
 const VALUE_TYPES: &str = "value-types";
+const SHORT_SUMMARY: &str = "short-summary";
 
 /// The default of `maxResults`, which the skipped items must not use up.
 const RESULTS_AFTER_OFFSET: u64 = 10_000;
@@ -207,9 +208,11 @@ fn with_update_route(problem: Problem) -> Problem {
 
 pub(crate) async fn query(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
     let mut query = Query::read(&context, &mut body).await?;
-    let writer = query.negotiate(&context)?;
-    query.options.value_types =
-        headers::list(&context.headers, "Prefer").iter().any(|it| it.eq_ignore_ascii_case(VALUE_TYPES));
+    let mut writer = query.negotiate(&context)?;
+    let preferences = headers::list(&context.headers, "Prefer");
+    let prefers = |name: &str| preferences.iter().any(|it| it.eq_ignore_ascii_case(name));
+    query.options.value_types = prefers(VALUE_TYPES);
+    writer.omits_shards = prefers(SHORT_SUMMARY);
     let messages = match context.transaction()? {
         Some(transaction_id) => query.run_in(&context, transaction_id, None, true).await,
         None => query.run(&context).await,

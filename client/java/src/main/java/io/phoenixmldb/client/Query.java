@@ -106,6 +106,7 @@ public final class Query {
         return new Request("POST", path)
                 .parameters(read.parameters)
                 .header("Accept", "application/x-ndjson")
+                .header("Prefer", "short-summary")
                 .json(Arguments.with(members, "variables", variables))
                 .timeout(timeout);
     }
