@@ -317,3 +317,7 @@ pub(crate) const JOIN_LOOKUPS_MAX: usize = 4;
 
 /// Most anonymous hosts that a node records during an upgrade. Deployments with more need a network in `--trusted-hosts`.
 pub(crate) const SEEN_HOSTS_MAX: usize = 1_024;
+
+/// Further polls of a connection's task that has woken itself, in polls: a request needs one or two, and a busy stream must still
+/// let other tasks run.
+pub const REPOLLS_MAX: usize = 2;

@@ -23,7 +23,7 @@ pub fn without_content(container: &str, name: &DocumentName) -> Arc<Tree> {
 
 /// The tree of a document. Its URI is `phoenixmldb:///container/name`. Error: the stored document is damaged.
 pub fn tree(container: &str, stored: &Stored, content: &EncodedDocument) -> Result<Arc<Tree>, DecodeError> {
-    content.to_tree_with(builder(container, stored, content)?)
+    content.to_tree_with(builder(container, stored, content)?.with_room_for(stored.nodes))
 }
 
 /// Whether a tree has this container name in its URI. A cached one does not after its container has been renamed.

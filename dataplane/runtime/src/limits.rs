@@ -8,9 +8,12 @@ pub const BLOCKING_BYTES_MIN: usize = 256 << 10;
 /// request hardly notices waiting behind one such job.
 pub const SHORT_WORK_MS: u64 = 10;
 
-/// Time for which work may keep a thread that serves connections, in microseconds: a page of an application fits on a slow machine,
-/// and another connection waits no longer than for a write to the disk.
-pub const INLINE_BUDGET_US: u64 = 3_000;
+/// Time within which work must have ended to be attempted on a thread that serves connections, in microseconds: a page of an
+/// application fits on a slow machine.
+pub const INLINE_WORK_US_MAX: u64 = 4_000;
+
+/// Time after which such an attempt is interrupted, in microseconds: work at that limit varies, and should rarely be repeated.
+pub const INLINE_BUDGET_US: u64 = 2 * INLINE_WORK_US_MAX;
 
 /// The same in checkpoints, which bounds it in a simulation too, whose clock stands still: several for each document of a page.
 pub const INLINE_CHECKPOINTS_MAX: u64 = 2_000;

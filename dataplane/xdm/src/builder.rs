@@ -50,6 +50,20 @@ impl TreeBuilder {
         Self { is_json: facts.is_json, facts: Some(facts), ..self }
     }
 
+    /// Makes room for a document with so many nodes, because growing by steps is much of the work for a small tree.
+    #[must_use]
+    pub fn with_room_for(mut self, nodes: u64) -> Self {
+        // One more for the document node.
+        let rows = nodes.min(limits::RESERVED_NODES_MAX) as usize + 1;
+        let Columns { kind, level, size, parent, name, text_at, other_at, .. } = &mut self.columns;
+        kind.reserve_exact(rows);
+        level.reserve_exact(rows);
+        name.reserve_exact(rows);
+        [size, parent, text_at, other_at].into_iter().for_each(|column| column.reserve_exact(rows));
+        self.names.reserve((rows / 2).min(limits::RESERVED_NAMES_MAX));
+        self
+    }
+
     /// Says whether the elements of the tree stand for JSON.
     #[must_use]
     pub fn with_json(self, is_json: bool) -> Self {

@@ -124,3 +124,9 @@ pub const CATALOG_FILES_MAX: usize = 256;
 
 /// Size of a catalog after its targets are resolved, in bytes: a long `xml:base` is repeated in each of its entries.
 pub const CATALOG_BYTES_MAX: usize = 8 << 20;
+
+/// Nodes for which a tree gets room in advance, in nodes: beyond that growing costs little, and a damaged count cannot exhaust memory.
+pub const RESERVED_NODES_MAX: u64 = 4_096;
+
+/// The same for its names, in names: those of a usual record, and what a hash table of 32 places holds.
+pub const RESERVED_NAMES_MAX: usize = 28;

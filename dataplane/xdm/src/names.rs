@@ -80,22 +80,32 @@ pub struct NameTable {
     names: Vec<QName>,
     /// For each name the id of the first one with the same namespace and local part.
     expanded: Vec<NameId>,
-    ids: HashMap<(Str, Str, Str), NameId>,
     first: HashMap<QName, NameId>,
+    /// The names that differ from an earlier one only in their prefix, by its id.
+    respelled: HashMap<(NameId, Str), NameId>,
 }
 
 impl NameTable {
     /// The id of a name. Adds the name if it is new.
     pub fn intern(&mut self, name: &QName) -> NameId {
-        let key = (name.prefix.clone(), name.uri.clone(), name.local.clone());
-        if let Some(id) = self.ids.get(&key) {
-            return *id;
+        let new = NameId(u32::try_from(self.names.len()).expect("a document has fewer than 2^32 names"));
+        let first = self.find(name);
+        let id = match first {
+            Some(first) if self.names[first.0 as usize].prefix == name.prefix => first,
+            Some(first) => *self.respelled.entry((first, name.prefix.clone())).or_insert(new),
+            None => *self.first.entry(name.clone()).or_insert(new),
+        };
+        if id == new {
+            self.names.push(name.clone());
+            self.expanded.push(first.unwrap_or(new));
         }
-        let id = NameId(u32::try_from(self.names.len()).expect("a document has fewer than 2^32 names"));
-        self.names.push(name.clone());
-        self.expanded.push(*self.first.entry(name.clone()).or_insert(id));
-        self.ids.insert(key, id);
         id
+    }
+
+    pub(crate) fn reserve(&mut self, names: usize) {
+        self.names.reserve(names);
+        self.expanded.reserve(names);
+        self.first.reserve(names);
     }
 
     /// The name with this id; `None` for [`NameId::NONE`].

@@ -13,4 +13,5 @@ pub(crate) mod oversized;
 pub mod port;
 pub(crate) mod proxies;
 mod relocation;
+mod repoll;
 pub(crate) mod responses;

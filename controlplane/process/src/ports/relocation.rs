@@ -1,5 +1,6 @@
 //! Moves a connection from the runtime of Raft to that of requests. Only its first request tells whether it belongs there.
 
+use super::repoll::repolling;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::runtime::Handle;
@@ -41,7 +42,7 @@ impl Relocation {
 
     /// Drives the connection here, until it has to move. Dropping the future closes it.
     pub(super) async fn drive(&self, connection: impl Future<Output = ()> + Send + 'static) {
-        let mut connection = Box::pin(connection);
+        let mut connection = Box::pin(repolling(connection));
         tokio::select! {
             biased;
             () = self.0.wanted.notified() => self.0.has_moved.store(true, Ordering::Relaxed),
@@ -55,6 +56,7 @@ impl Relocation {
 
 impl<F: Future<Output: Send> + Send + 'static> hyper::rt::Executor<F> for Relocation {
     fn execute(&self, task: F) {
+        let task = repolling(task);
         if self.0.is_wanted.load(Ordering::Relaxed) {
             self.0.destination.spawn(task);
         } else {

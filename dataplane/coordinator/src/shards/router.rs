@@ -300,7 +300,7 @@ impl Router {
     }
 
     /// Remembers that a replica has answered as the shard's leader.
-    pub(crate) fn record_leader_answer(&self, shard: ShardId, leader: NodeName) {
+    pub fn record_leader_answer(&self, shard: ShardId, leader: NodeName) {
         self.leaders.lock().insert(shard, Leader { name: leader, answered_at: Some(Instant::now()) });
         self.record_quorum(shard);
     }

@@ -16,7 +16,8 @@ const UNIT_BYTES: usize = 1 << 10;
 pub(crate) type Room = OwnedSemaphorePermit;
 
 pub(crate) struct Sender<T> {
-    messages: mpsc::UnboundedSender<(T, Option<Room>)>,
+    /// Boxed, because the channel allocates room for 32 messages at once, and most carry one or two.
+    messages: mpsc::UnboundedSender<(Box<T>, Option<Room>)>,
     free_units: Arc<Semaphore>,
     units_max: usize,
 }
@@ -34,9 +35,9 @@ pub(crate) fn channel<T>(bytes_max: usize) -> (Sender<T>, impl Stream<Item = T>)
     let free_units = Arc::new(Semaphore::new(units_max));
     let reader = Reader { free_units: free_units.clone() };
     // Drops the permits: a message that the reader has taken no longer counts.
-    let received = UnboundedReceiverStream::new(received).map(move |(message, _)| {
+    let received = UnboundedReceiverStream::new(received).map(move |(message, _): (Box<T>, _)| {
         let _kept_as_long_as_the_stream = &reader;
-        message
+        *message
     });
     (Sender { messages, free_units, units_max }, received)
 }
@@ -66,12 +67,12 @@ impl<T> Sender<T> {
     /// Blocks this thread until there is room for the message. Returns false if the reader is gone.
     pub(crate) fn send(&self, message: T, bytes: usize) -> bool {
         let permits = self.free_units.clone().acquire_many_owned(self.units(bytes));
-        threads::block_on(permits).is_ok_and(|permits| self.messages.send((message, Some(permits))).is_ok())
+        threads::block_on(permits).is_ok_and(|permits| self.messages.send((Box::new(message), Some(permits))).is_ok())
     }
 
     /// Sends without waiting. The last messages need no room, so that the thread can go on to other work.
     pub(crate) fn send_now(&self, message: T, room: Option<Room>) {
-        drop(self.messages.send((message, room)));
+        drop(self.messages.send((Box::new(message), room)));
     }
 
     /// Whether the reader is gone.

@@ -4,8 +4,8 @@
 
 use crate::coordinator::QueryCoordinator;
 use crate::limits::LOCAL_LOOKUP_DISTANCE_MS_MIN;
-use futures::StreamExt;
-use futures::future::join_all;
+use futures::future::{join_all, ready};
+use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::shards::splits::ask_successors;
 use phoenixmldb_memory::Meter;
@@ -48,12 +48,30 @@ impl QueryCoordinator {
         let mut local = self.start_on_followers(shards, request, left).await;
         let others = Vec::from_iter(shards.iter().copied().filter(|shard| !local.contains_key(shard)));
         for (node, shards) in self.by_first_candidate(&others, request) {
-            if node.name != *self.router().own() {
+            let is_own = node.name == *self.router().own();
+            if !is_own {
                 // Before the other node does work that an attempt could not wait for.
                 inline::interrupt();
             }
             let starts = self.transport().clone().fragments(&node, &shards, request, left);
-            first_attempts.extend(shards.into_iter().zip(starts.into_iter().map(|start| (node.name.clone(), start))));
+            for (shard, mut start) in shards.into_iter().zip(starts) {
+                // A leader here usually answers at once, and then needs nothing that prepares for retries.
+                let at_once = (is_own && !request.read.is_stale()).then(|| (&mut start).now_or_never()).flatten();
+                match at_once {
+                    Some(Ok(parts)) => {
+                        self.router().record_leader_answer(shard, node.name.clone());
+                        local.insert(shard, parts);
+                    }
+                    Some(failed) => drop(first_attempts.insert(shard, (node.name.clone(), ready(failed).boxed()))),
+                    None => drop(first_attempts.insert(shard, (node.name.clone(), start))),
+                }
+            }
+        }
+        if local.len() == shards.len() {
+            return shards
+                .iter()
+                .filter_map(|shard| Some((*shard, Ok(until_canceled(local.remove(shard)?)))))
+                .collect();
         }
         let attempts = shards.iter().map(|&shard| {
             let first = Mutex::new(first_attempts.remove(&shard).map(|(node, start)| (node, shard, start)));

@@ -11,6 +11,7 @@
 
 use crate::limits::{
     INLINE_BACKLOG_US_MAX, INLINE_BUDGET_US, INLINE_CHECKPOINTS_MAX, INLINE_INPUT_BYTES_MAX, INLINE_SKIPS_MAX,
+    INLINE_WORK_US_MAX,
 };
 use parking_lot::Mutex;
 use phoenixmldb_xdm::budget::Interruption;
@@ -68,6 +69,7 @@ pub struct History(Mutex<Recent>);
 
 #[derive(Default, Clone, Copy, Debug)]
 struct Recent {
+    /// The duration of the last run on the pool, or an average of the attempts since.
     last: Option<Duration>,
     /// The runs that still have to be short on the pool.
     skips: u32,
@@ -100,7 +102,7 @@ impl History {
     pub fn record(&self, elapsed: Duration) {
         let mut recent = self.0.lock();
         recent.last = Some(elapsed);
-        recent.skips = recent.skips.saturating_sub(u32::from(elapsed <= Duration::from_micros(INLINE_BUDGET_US)));
+        recent.skips = recent.skips.saturating_sub(u32::from(elapsed <= Duration::from_micros(INLINE_WORK_US_MAX)));
     }
 
     /// Runs work on the pool, and notes its duration.
@@ -119,7 +121,7 @@ impl History {
             return forced != Forced::Zero;
         }
         let Recent { last: Some(last), skips: 0, .. } = *self.0.lock() else { return false };
-        last <= Duration::from_micros(INLINE_BUDGET_US)
+        last <= Duration::from_micros(INLINE_WORK_US_MAX)
             && last.as_micros() * backlog() as u128 <= u128::from(INLINE_BACKLOG_US_MAX)
     }
 
@@ -149,7 +151,10 @@ impl History {
         let mut recent = self.0.lock();
         match ended {
             Ok(result) if !is_interrupted => {
-                *recent = Recent { last: Some(begun.elapsed()), penalty: recent.penalty.saturating_sub(1), ..*recent };
+                // One run that was delayed does not send the next to the pool.
+                let elapsed = begun.elapsed();
+                let last = recent.last.map_or(elapsed, |last| (3 * last + elapsed) / 4);
+                *recent = Recent { last: Some(last), penalty: recent.penalty.saturating_sub(1), ..*recent };
                 Some(result)
             }
             Err(panic) if !is_interrupted => resume_unwind(panic),
@@ -210,7 +215,7 @@ mod tests {
     use crate::threads::{self, Runtime};
     use futures::FutureExt;
 
-    const SHORT: Duration = Duration::from_micros(INLINE_BUDGET_US);
+    const SHORT: Duration = Duration::from_micros(INLINE_WORK_US_MAX);
 
     /// The short runs on the pool after which the work is attempted again.
     fn skips(history: &History) -> usize {
@@ -248,7 +253,7 @@ mod tests {
         assert!(is_done(&|| steps(INLINE_CHECKPOINTS_MAX)));
         assert!(!is_done(&|| steps(INLINE_CHECKPOINTS_MAX + 1)));
         assert!(!is_done(&|| {
-            tokio::time::advance(SHORT).now_or_never();
+            tokio::time::advance(Duration::from_micros(INLINE_BUDGET_US)).now_or_never();
             steps(1);
         }));
         assert!(is_done(&|| Runtime::current().block_on(async {})));
@@ -266,7 +271,7 @@ mod tests {
     async fn nothing_is_attempted_while_a_crowd_waits_for_the_thread() {
         let history = History::default();
         history.record(SHORT);
-        let crowd = Vec::from_iter((0..=INLINE_BACKLOG_US_MAX / INLINE_BUDGET_US).map(|_| tokio::spawn(async {})));
+        let crowd = Vec::from_iter((0..=INLINE_BACKLOG_US_MAX / INLINE_WORK_US_MAX).map(|_| tokio::spawn(async {})));
         assert!(!history.is_promising());
         futures::future::try_join_all(crowd).await.unwrap();
         assert!(history.is_promising());
