@@ -281,7 +281,11 @@ impl Coordinator {
                 match holder.filter(|holder| **holder != write.key.name) {
                     None => added.push((name, wanted)),
                     // Also if the document had the value before: it may be moving to a shard that a build has already read.
-                    Some(other) => violation = violation.or_else(|| Some(self.unique_violation(wanted, other))),
+                    // A retiring directory must not hide a violation in another, such as its successor.
+                    Some(other) if matches!(violation, None | Some(CoordinatorError::SchemaChanged)) => {
+                        violation = Some(self.unique_violation(wanted, other));
+                    }
+                    Some(_) => {}
                 }
             }
             if let Some(violation) = violation {

@@ -10,8 +10,9 @@ use phoenixmldb_query::QueryCoordinator;
 use phoenixmldb_raft::testing::Dice;
 use phoenixmldb_sim::api::{Api, put_request, write_id};
 use phoenixmldb_sim::scenarios::value_directories::{change_index, create_index};
-use phoenixmldb_types::{Code, DirectoryState, IndexChange, IndexDefinition};
+use phoenixmldb_types::{ClusterMap, Code, DirectoryState, IndexChange, IndexDefinition};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 async fn store(here: &QueryCoordinator, name: &str, content: &str) -> Result<(), Code> {
     here.put_document(put("sim", name, content, true), LIMIT).await.map(drop).map_err(|error| error.code())
@@ -124,6 +125,30 @@ fn a_build_reports_duplicates_and_succeeds_once_they_are_gone() {
 
         change_index(&cluster.world, "sim", IndexChange::Drop { name: "n".to_owned(), if_exists: false }).await;
         store(here, "c", "<u><n>2</n></u>").await.unwrap();
+    });
+}
+
+#[test]
+fn a_retiring_directory_hides_no_violation_in_another() {
+    operate(nodes(3), async |cluster| {
+        const USER: &str = "<u mail='m' name='n'/>";
+        let here = &cluster.through("node1");
+        create_index(&cluster.world, "sim", "@mail unique").await;
+        create_index(&cluster.world, "sim", "@name unique").await;
+        store(here, "a", USER).await.unwrap();
+        let duplicate = async {
+            let is_retiring = |map: &Option<Arc<ClusterMap>>| {
+                let containers = map.iter().flat_map(|map| &map.containers);
+                containers.flat_map(|it| &it.index_changes.directories).any(|it| it.state == DirectoryState::Retiring)
+            };
+            let mut maps = cluster.world.nodes[0].map.subscribe();
+            drop(tokio::time::timeout(LIMIT, maps.wait_for(is_retiring)).await.unwrap().unwrap());
+            // Unlike a put, a commit is not repeated with a newer map.
+            commit(here, "sim", &[("b".to_owned(), Some(USER.to_owned()))]).await
+        };
+        let dropped = IndexChange::Drop { name: "@mail".to_owned(), if_exists: false };
+        let (_, committed) = tokio::join!(change_index(&cluster.world, "sim", dropped), duplicate);
+        assert_eq!(committed.unwrap_err().code(), Code::UniqueViolation);
     });
 }
 
