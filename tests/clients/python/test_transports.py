@@ -85,7 +85,7 @@ def test_a_pipe_is_not_sent_again(api: Api) -> None:
 def test_a_document_that_is_cut_off_raises(api: Api) -> None:
     with ScriptedNodes({"get": ["ok", "cut"]}) as nodes:
         assert api.read(nodes.addresses) == b"<a/>"
-        with pytest.raises(phoenixmldb.Unavailable, match="incomplete"):
+        with pytest.raises(phoenixmldb.Unavailable, match=r"(?s)incomplete.*read the document again"):
             api.read(nodes.addresses)
 
 

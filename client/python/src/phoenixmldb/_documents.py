@@ -294,7 +294,8 @@ class AsyncDocumentReader:
             except ConnectionFailure as failure:
                 self._failure = failure
         if self._failure is not None:
-            raise unreachable(f"the document from {self._response.node} is incomplete: {self._failure}")
+            message = f"the document from {self._response.node} is incomplete: {self._failure}"
+            raise unreachable(message, "read the document again")
         chunk = self._buffer if size < 0 else self._buffer[:size]
         self._buffer = self._buffer[len(chunk) :]
         return bytes(chunk)

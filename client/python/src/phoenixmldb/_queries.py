@@ -235,6 +235,7 @@ class AsyncResultStream:
             # Reaching the end of the body lets the connection be reused.
             await self._lines.response.read()
         except ConnectionFailure as failure:
-            raise unreachable(f"the result from {self._lines.response.node} is incomplete: {failure}") from failure
+            message = f"the result from {self._lines.response.node} is incomplete: {failure}"
+            raise unreachable(message, "run the query again") from failure
         self.summary = parse_summary(line["summary"])
         return None

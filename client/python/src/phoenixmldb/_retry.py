@@ -345,11 +345,11 @@ class CallRetries:
         if is_late:
             message = f"no response within {self._timeout_s:g} s ({reasons})"
             return DeadlineExceeded("DEADLINE_EXCEEDED", message, "check the cluster's status, or raise the timeout")
-        return unreachable(f"no node is reachable ({reasons})")
+        advice = "check the addresses and TLS options, and run: phoenixmldb-cluster status"
+        return unreachable(f"no node is reachable ({reasons})", advice)
 
 
-def unreachable(message: str) -> Unavailable:
-    advice = "check the addresses and TLS options, and run: phoenixmldb-cluster status"
+def unreachable(message: str, advice: str) -> Unavailable:
     return Unavailable("UNREACHABLE", message, advice, retry="elsewhere")
 
 
