@@ -108,6 +108,25 @@ async fn a_short_query_takes_no_job_and_no_task_on_one_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_short_endpoint_and_the_reads_of_a_short_update_take_no_job() {
+    let _turn = turn().await;
+    let servers = with_orders(1).await;
+    let address = &servers.endpoints()[0];
+    let code = "declare variable $id external; <r>{ string(collection('c')/o[@id = $id]/n) }</r>";
+    let stored = request(address, "PUT /v1/endpoints/number").body("application/xquery", code).send().await;
+    assert!(stored.status < 300, "{}", stored.body);
+    let number = async || request(address, "GET /app/number?id=o7").send().await.body;
+    let endpoint = async || assert_eq!(number().await.trim_end(), "<r>7</r>");
+    assert_eq!(hand_offs(&servers, endpoint).await, [0; 3]);
+
+    let increment = "for $n in collection('c')/o[@id = 'o7']/n return replace value of node $n with $n + 1";
+    let update = async || drop(servers.client.execute(increment).await.unwrap());
+    let [jobs, _, interruptions] = hand_offs(&servers, update).await;
+    assert_eq!((jobs, interruptions), (0, 0));
+    assert_eq!(number().await.trim_end(), format!("<r>{}</r>", 7 + REPEATS + 1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn varying_literals_compile_nothing_and_move_no_error() {
     let _turn = turn().await;
     let servers = with_orders(1).await;
@@ -159,7 +178,7 @@ async fn a_query_without_data_reports_and_accepts_the_timestamp_zero() {
 async fn a_short_summary_has_no_entries_for_the_shards() {
     let _turn = turn().await;
     let servers = with_orders(1).await;
-    for (preference, entries) in [("value-types", 6), ("value-types, Short-Summary", 0)] {
+    for (preference, entries) in [("value-types", 6), ("value-types, Short-Summary", 0), ("short-summary ; a=b", 0)] {
         let request = request(&servers.endpoints()[0], "POST /v1/query").header("Accept", "application/json");
         let page = request.header("Prefer", preference).body("application/xquery", SHORT_QUERIES[1].0).send().await;
         let summary = &serde_json::from_str::<serde_json::Value>(&page.body).unwrap()["summary"];

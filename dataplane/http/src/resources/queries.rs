@@ -210,7 +210,8 @@ pub(crate) async fn query(context: Context, mut body: RequestBody) -> Result<Res
     let mut query = Query::read(&context, &mut body).await?;
     let mut writer = query.negotiate(&context)?;
     let preferences = headers::list(&context.headers, "Prefer");
-    let prefers = |name: &str| preferences.iter().any(|it| it.eq_ignore_ascii_case(name));
+    let names = preferences.iter().filter_map(|preference| preference.split([';', '=']).next());
+    let prefers = |name: &str| names.clone().any(|it| it.trim_end().eq_ignore_ascii_case(name));
     query.options.value_types = prefers(VALUE_TYPES);
     writer.omits_shards = prefers(SHORT_SUMMARY);
     let messages = match context.transaction()? {
