@@ -9,6 +9,9 @@ use phoenixmldb_types::{Code, NodeName, boxed};
 /// Field of a refusal because a node runs: for how long it has been silent, in milliseconds.
 pub const SILENT_MS: &str = "silent_ms";
 
+/// Field of such a refusal if the node has sent this leader no heartbeat, so that its silence counts from the election.
+pub const UNHEARD: &str = "unheard";
+
 /// What a node whose disk is lost is called until its replicas are made again: `node3-old`, or `node3-old2` where that name is
 /// taken. Error: the name of the node is so long that none can be made of it.
 fn former_name(state: &ClusterState, node: &NodeName) -> Result<NodeName, PublicError> {
@@ -100,9 +103,9 @@ impl Controller {
         self.confirm_leader().await?;
         let (state, now_ms) = (self.state.borrow().clone(), self.clock.wall_ms());
         let replicas = state.replicas_on(&node);
-        let (is_gone, silent_ms) = {
+        let (is_gone, silent_ms, is_heard) = {
             let (heartbeats, now) = (self.heartbeats.lock(), self.clock.monotonic());
-            (heartbeats.is_gone(&node, now), heartbeats.silent_ms(&node, now))
+            (heartbeats.is_gone(&node, now), heartbeats.silent_ms(&node, now), heartbeats.get(&node).is_some())
         };
         let is_here = state.nodes.contains_key(&node);
         if let Some(former) = already_former(&state, &node).filter(|_| !is_here || !is_gone) {
@@ -111,7 +114,8 @@ impl Controller {
         }
         if is_here {
             if !is_gone {
-                return Err(still_running(&node, silent_ms));
+                let refusal = still_running(&node, silent_ms);
+                return Err(if is_heard { refusal } else { refusal.with(UNHEARD, true) });
             }
             self.observe(&state, |known| known.check_quorums_without(&node, &Loss::default()))?;
             self.prepare_to_lose_vote(&state, &node).await?;

@@ -12,7 +12,7 @@ use futures::Stream;
 use phoenixmldb_access::Call;
 use phoenixmldb_controller::limits::HEARTBEAT_INTERVAL_MS;
 use phoenixmldb_controller::link::ControlClient;
-use phoenixmldb_controller::removal::SILENT_MS;
+use phoenixmldb_controller::removal::{SILENT_MS, UNHEARD};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::cluster_service_server::ClusterService;
 use phoenixmldb_proto::admin::{
@@ -77,13 +77,18 @@ async fn replace_disk(client: &ControlClient, node: &str) -> Result<ReplaceDiskR
             Ok(begun) => return Ok(begun),
             Err(error) => error,
         };
-        let silent_ms: Option<u64> = refused.get(SILENT_MS).and_then(|ms| ms.parse().ok());
-        if silent_ms.is_none_or(|silent_ms| has_waited && silent_ms < pause_ms) {
+        if !may_have_stopped(&refused, has_waited.then_some(pause_ms)) {
             return Err(refused);
         }
         has_waited = true;
         tokio::time::sleep(Duration::from_millis(pause_ms)).await;
     }
+}
+
+/// Whether a refusal is about a node that counts as running, but has sent no heartbeat during the last pause, if there was one.
+fn may_have_stopped(refused: &PublicError, paused_ms: Option<u64>) -> bool {
+    let silent_ms: Option<u64> = refused.get(SILENT_MS).and_then(|ms| ms.parse().ok());
+    silent_ms.is_some_and(|silent_ms| silent_ms >= paused_ms.unwrap_or(0) || refused.get(UNHEARD).is_some())
 }
 
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -428,5 +433,16 @@ mod tests {
         assert_eq!(refused.message, "the limit of 2 clients watching the cluster through this node has been reached");
         drop(first);
         assert!(admit(&permits, 2).is_ok());
+    }
+
+    #[test]
+    fn an_election_is_not_taken_for_a_heartbeat_of_a_stopped_node() {
+        let refusal = || PublicError::new(Code::Refused, "refused");
+        let silent = |ms: u64| refusal().with(SILENT_MS, ms);
+        assert!(!may_have_stopped(&refusal(), None));
+        assert!(may_have_stopped(&silent(10), None));
+        assert!(!may_have_stopped(&silent(10), Some(1_000)));
+        assert!(may_have_stopped(&silent(1_010), Some(1_000)));
+        assert!(may_have_stopped(&silent(10).with(UNHEARD, true), Some(1_000)));
     }
 }

@@ -89,6 +89,18 @@ fn a_removal_waits_for_a_node_and_outlives_control_leaders() {
 }
 
 #[test]
+fn a_new_leader_says_that_it_has_not_heard_from_a_stopped_node() {
+    operate(nodes(3), async |cluster| {
+        let operator = &cluster.world.operator;
+        let first = cluster.view().await.leader;
+        assert_eq!(operator.replace_disk(&first).await.unwrap_err().get("unheard"), None);
+        cluster.kill(&first).await;
+        cluster.until("another node leads", |seen| !seen.leader.is_empty() && seen.leader != first).await;
+        assert_eq!(operator.replace_disk(&first).await.unwrap_err().get("unheard"), Some("true"));
+    });
+}
+
+#[test]
 fn all_first_nodes_can_lose_their_disks_one_after_the_other() {
     operate(nodes(3), async |cluster| {
         let operator = &cluster.world.operator;
