@@ -124,6 +124,7 @@ mod tests {
     use super::*;
     use phoenixmldb_xdm::Node;
     use phoenixmldb_xdm::atomic::Moment;
+    use phoenixmldb_xdm::json::parse_json;
 
     /// A resolver that panics.
     struct Faulty;
@@ -137,7 +138,9 @@ mod tests {
     /// The texts that a query hands on, with `?` for an item that is not serialized. The receiver refuses the tenth item.
     fn produced(text: &str, parameters: &Parameters) -> String {
         let (query, mut shown) = (Query::compile(text, &Options::default(), &Faulty).unwrap(), Vec::new());
-        let ended = query.produce(&DynamicContext::new(Moment::DEFAULT, Arc::new(Faulty)), parameters, &mut |item| {
+        let mut context = DynamicContext::new(Moment::DEFAULT, Arc::new(Faulty));
+        context.context_item = Some(Item::Node(Node::root_of(&parse_json(br#"{"a": "b"}"#, None).unwrap())));
+        let ended = query.produce(&context, parameters, &mut |item| {
             shown.push(match item {
                 Produced::Written(text, _) => text.clone(),
                 Produced::Item(_) => "?".to_owned(),
@@ -154,6 +157,12 @@ mod tests {
         let expected = r#"<a n="1">&lt;</a>|&amp;|1|?|<a n="2">&lt;</a>|&amp;|2|?"#;
         assert_eq!(produced(query, &Parameters::default()), expected);
         assert_eq!(produced(query, &Parameters { indent: true, ..Parameters::default() }), ["?"; 8].join("|"));
+    }
+
+    #[test]
+    fn a_node_that_is_wanted_as_json_is_not_written_as_xml_first() {
+        assert_eq!(produced("map/a, <c/>", &Parameters::default()), "<a>b</a>|<c/>");
+        assert_eq!(produced("map/a, <c/>", &Parameters { json_nodes: true, ..Parameters::default() }), "?|<c/>");
     }
 
     #[test]

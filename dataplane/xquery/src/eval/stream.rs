@@ -26,6 +26,8 @@ pub(super) struct Output<'a> {
     receiver: Option<Receiver<'a>>,
     /// The receiver writes atomic values and text nodes itself, because it does not want them escaped.
     is_auto: bool,
+    /// The receiver writes the nodes of JSON documents itself, as JSON.
+    json_nodes: bool,
 }
 
 /// Whether the parameters need nothing but the markup itself.
@@ -67,7 +69,8 @@ pub(crate) fn produce(
     receiver: Receiver<'_>,
 ) -> Result<()> {
     if is_plain(parameters) && parameters.check().is_ok() {
-        let output = Output { receiver: Some(receiver), is_auto: parameters.is_auto, ..Output::default() };
+        let Parameters { is_auto, json_nodes, .. } = *parameters;
+        let output = Output { receiver: Some(receiver), is_auto, json_nodes, ..Output::default() };
         return write(program, dynamic, output).map(drop);
     }
     for item in &super::run(program, dynamic)?.0 {
@@ -179,6 +182,7 @@ impl Output<'_> {
             budget.charge(1)?;
             let is_simple = match &item {
                 Item::Atomic(_) => !self.is_auto,
+                Item::Node(node) if self.json_nodes && node.tree.is_json_row(node.pre) => false,
                 Item::Node(node) if node.kind() == NodeKind::Text => !self.is_auto,
                 Item::Node(node) => !matches!(node.kind(), NodeKind::Document | NodeKind::Attribute),
                 Item::Function(_) => false,
