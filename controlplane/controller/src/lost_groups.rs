@@ -4,6 +4,7 @@
 use crate::heartbeats::{Health, has_vote};
 use crate::limits::{DOWN_AFTER_MS, LEADERLESS_ELECTIONS_MAX};
 use crate::problems::{Observations, lost_logs, problem, subject};
+use crate::removal::ELECTING;
 use crate::replicas::Planner;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::Problem;
@@ -213,11 +214,12 @@ impl Observations<'_> {
         }
         let message =
             format!("{} has no quorum without {node}, whose replica is needed for re-replication", listed(&left));
-        let otherwise = match all.iter().all(|group| self.lacks_majority(*group)) {
-            true => format!("abandon the data that only it holds: {}", flag(&all)),
-            false => "retry in a few seconds, when the elections have ended".to_owned(),
-        };
-        Err(refused(message, &format!("restart {node}; if that is impossible, {otherwise}")))
+        let refusal =
+            |otherwise: &str| refused(message, &format!("restart {node}; if that is impossible, {otherwise}"));
+        Err(match all.iter().all(|group| self.lacks_majority(*group)) {
+            true => refusal(&format!("abandon the data that only it holds: {}", flag(&all))),
+            false => refusal("retry in a few seconds, when the elections have ended").with(ELECTING, true),
+        })
     }
 
     /// The one command with which an operator continues while groups lack their majority. `is_gone` says whether the disk of a

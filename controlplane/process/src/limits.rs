@@ -321,3 +321,10 @@ pub(crate) const SEEN_HOSTS_MAX: usize = 1_024;
 /// Further polls of a connection's task that has woken itself, in polls: a request needs one or two, and a busy stream must still
 /// let other tasks run.
 pub const REPOLLS_MAX: usize = 2;
+
+/// Pause before a refused removal or rebuild of a node is tried again, in milliseconds: a running node sends two heartbeats.
+pub(crate) const SETTLING_PAUSE_MS: u64 = 2 * phoenixmldb_controller::limits::HEARTBEAT_INTERVAL_MS;
+
+/// Longest time for which that is tried, in milliseconds: enough to notice a stopped node twice and to elect leaders, and less than
+/// the default timeout of a call.
+pub(crate) const SETTLING_MS_MAX: u64 = 15_000;

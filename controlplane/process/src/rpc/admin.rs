@@ -6,13 +6,13 @@ use super::caller::check_encrypted;
 use super::node_metrics;
 use super::verbs::Verb;
 use crate::gate::denied;
-use crate::limits::{CLUSTER_WATCHERS_MAX, TOPOLOGY_WATCHERS_MAX, WATCH_INTERVAL_MS_MIN};
+use crate::limits::{
+    CLUSTER_WATCHERS_MAX, SETTLING_MS_MAX, SETTLING_PAUSE_MS, TOPOLOGY_WATCHERS_MAX, WATCH_INTERVAL_MS_MIN,
+};
 use crate::view::View;
 use futures::Stream;
 use phoenixmldb_access::Call;
-use phoenixmldb_controller::limits::HEARTBEAT_INTERVAL_MS;
-use phoenixmldb_controller::link::ControlClient;
-use phoenixmldb_controller::removal::{SILENT_MS, UNHEARD};
+use phoenixmldb_controller::removal::{ELECTING, SILENT_MS, UNHEARD};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::cluster_service_server::ClusterService;
 use phoenixmldb_proto::admin::{
@@ -67,28 +67,29 @@ impl AdminRpc {
     }
 }
 
-/// Gives up the disk of a node. A node that has just stopped counts as running for a while: waits until it is down, or sends
-/// another heartbeat.
-async fn replace_disk(client: &ControlClient, node: &str) -> Result<ReplaceDiskResponse, PublicError> {
-    let pause_ms = 2 * HEARTBEAT_INTERVAL_MS;
-    let mut has_waited = false;
+/// Repeats a call about a node while it is refused for a reason that passes by itself: a node that has just stopped counts as
+/// running for a while, and its groups have to elect other leaders.
+async fn when_settled<T, F>(call: impl Fn() -> F) -> Result<T, PublicError>
+where
+    F: Future<Output = Result<T, PublicError>>,
+{
+    let mut waited_ms = 0;
     loop {
-        let refused = match client.replace_disk(node).await {
-            Ok(begun) => return Ok(begun),
-            Err(error) => error,
-        };
-        if !may_have_stopped(&refused, has_waited.then_some(pause_ms)) {
-            return Err(refused);
+        match call().await {
+            Err(refused) if is_transient(&refused, waited_ms) => {}
+            result => return result,
         }
-        has_waited = true;
-        tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        tokio::time::sleep(Duration::from_millis(SETTLING_PAUSE_MS)).await;
+        waited_ms += SETTLING_PAUSE_MS;
     }
 }
 
-/// Whether a refusal is about a node that counts as running, but has sent no heartbeat during the last pause, if there was one.
-fn may_have_stopped(refused: &PublicError, paused_ms: Option<u64>) -> bool {
+fn is_transient(refused: &PublicError, waited_ms: u64) -> bool {
     let silent_ms: Option<u64> = refused.get(SILENT_MS).and_then(|ms| ms.parse().ok());
-    silent_ms.is_some_and(|silent_ms| silent_ms >= paused_ms.unwrap_or(0) || refused.get(UNHEARD).is_some())
+    // A node that has sent a heartbeat during the last pause is running.
+    let may_have_stopped =
+        silent_ms.is_some_and(|ms| ms >= waited_ms.min(SETTLING_PAUSE_MS) || refused.get(UNHEARD).is_some());
+    waited_ms < SETTLING_MS_MAX && (may_have_stopped || refused.get(ELECTING).is_some())
 }
 
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -224,7 +225,7 @@ impl ClusterService for AdminRpc {
         let RemoveNodeRequest { node, cancel } = request.get_ref();
         let text = format!("remove-node {node}{}", if *cancel { " --cancel" } else { "" });
         let verb = Verb::new(&request, node, text);
-        let removal = verb.carry_out(&self.view.client, self.view.client.remove(node, *cancel));
+        let removal = verb.carry_out(&self.view.client, when_settled(|| self.view.client.remove(node, *cancel)));
         let RemoveResponse { removed, copies_left } = removal.await?;
         Ok(Response::new(RemoveNodeResponse { removed, copies_left }))
     }
@@ -244,7 +245,7 @@ impl ClusterService for AdminRpc {
     ) -> Result<Response<RebuildNodeResponse>, Status> {
         let node = &request.get_ref().node;
         let verb = Verb::new(&request, node, format!("rebuild-node {node}"));
-        let begun = verb.carry_out(&self.view.client, replace_disk(&self.view.client, node));
+        let begun = verb.carry_out(&self.view.client, when_settled(|| self.view.client.replace_disk(node)));
         let ReplaceDiskResponse { former, copies } = begun.await?;
         Ok(Response::new(RebuildNodeResponse { former, copies }))
     }
@@ -436,13 +437,15 @@ mod tests {
     }
 
     #[test]
-    fn an_election_is_not_taken_for_a_heartbeat_of_a_stopped_node() {
+    fn a_refusal_is_waited_out_only_while_its_reason_may_pass() {
         let refusal = || PublicError::new(Code::Refused, "refused");
         let silent = |ms: u64| refusal().with(SILENT_MS, ms);
-        assert!(!may_have_stopped(&refusal(), None));
-        assert!(may_have_stopped(&silent(10), None));
-        assert!(!may_have_stopped(&silent(10), Some(1_000)));
-        assert!(may_have_stopped(&silent(1_010), Some(1_000)));
-        assert!(may_have_stopped(&silent(10).with(UNHEARD, true), Some(1_000)));
+        assert!(!is_transient(&refusal(), 0));
+        assert!(is_transient(&silent(10), 0));
+        assert!(!is_transient(&silent(10), SETTLING_PAUSE_MS));
+        assert!(is_transient(&silent(SETTLING_PAUSE_MS), 3 * SETTLING_PAUSE_MS));
+        assert!(is_transient(&silent(10).with(UNHEARD, true), SETTLING_PAUSE_MS));
+        assert!(is_transient(&refusal().with(ELECTING, true), SETTLING_PAUSE_MS));
+        assert!(!is_transient(&refusal().with(ELECTING, true), SETTLING_MS_MAX));
     }
 }
