@@ -4,7 +4,6 @@
 use crate::heartbeats::{Health, has_vote};
 use crate::limits::{DOWN_AFTER_MS, LEADERLESS_ELECTIONS_MAX};
 use crate::problems::{Observations, lost_logs, problem, subject};
-use crate::removal::ELECTING;
 use crate::replicas::Planner;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::Problem;
@@ -14,6 +13,9 @@ use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{Code, GroupId, NodeName, ShardId, Timestamp};
 use std::collections::BTreeSet;
+
+/// Field of a refusal because a group has no leader, although a majority of its replicas is up.
+pub const ELECTING: &str = "electing";
 
 /// What an operator gives up.
 #[derive(Clone, Debug, Default)]

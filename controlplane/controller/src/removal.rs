@@ -2,6 +2,7 @@
 
 use crate::controller::{Controller, refused};
 use crate::lost_groups::Acceptance;
+pub use crate::lost_groups::ELECTING;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_state::{ClusterState, Command, Loss, Outcome, apply, node_of_lost_disk};
 use phoenixmldb_types::{Code, NodeName, boxed};
@@ -11,9 +12,6 @@ pub const SILENT_MS: &str = "silent_ms";
 
 /// Field of such a refusal if the node has sent this leader no heartbeat, so that its silence counts from the election.
 pub const UNHEARD: &str = "unheard";
-
-/// Field of a refusal because a group has no leader, although a majority of its replicas is up.
-pub const ELECTING: &str = "electing";
 
 /// What a node whose disk is lost is called until its replicas are made again: `node3-old`, or `node3-old2` where that name is
 /// taken. Error: the name of the node is so long that none can be made of it.
