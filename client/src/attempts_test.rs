@@ -161,7 +161,9 @@ async fn a_lost_answer_is_never_reported_as_a_refusal() {
 
 #[tokio::test]
 async fn a_lost_quorum_is_told_although_the_last_node_is_down() {
-    let down = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().to_string();
+    let not_listening = tokio::net::TcpSocket::new_v4().unwrap();
+    not_listening.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let down = not_listening.local_addr().unwrap().to_string();
     for down_first in [false, true] {
         let (up, _) = Node::start(vec![refusal(Code::NoQuorum); 8]).await;
         let nodes = if down_first { [down.as_str(), &up] } else { [up.as_str(), &down] };

@@ -159,7 +159,9 @@ async fn a_minority_serves_marked_reads_without_waiting_for_retries() {
     let (first, asked_first) = Node::cut_off("a,b", "c,d,e").await;
     let (second, asked_second) = Node::cut_off("a,b", "c,d,e").await;
     let (controller, _) = Node::start(Some(PublicError::new(Code::NotLeader, "").with("leader_address", &first))).await;
-    let down = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().to_string();
+    let not_listening = tokio::net::TcpSocket::new_v4().unwrap();
+    not_listening.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let down = not_listening.local_addr().unwrap().to_string();
     for max_retries in [0, u32::MAX] {
         let client = client(&[&first, &down, &controller, &second], max_retries);
         assert_eq!(served(&client, Consistency::Unspecified).await, [Ok(Consistency::Stale); 7]);

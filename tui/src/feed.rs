@@ -202,8 +202,9 @@ mod tests {
 
     #[tokio::test]
     async fn an_unreachable_cluster_is_tried_again() {
-        // A port that was free a moment ago: nobody listens on it.
-        let port = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap().port();
+        let not_listening = tokio::net::TcpSocket::new_v4().unwrap();
+        not_listening.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let port = not_listening.local_addr().unwrap().port();
         let client = Client::new(ClusterClientOptions {
             nodes: vec![format!("127.0.0.1:{port}")],
             retry_policy: RetryPolicy { max_retries: 0, ..RetryPolicy::default() },

@@ -12,8 +12,10 @@ use phoenixmldb_raft::{
 };
 use phoenixmldb_types::GroupId;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::TcpSocket;
 
 /// Keeps every applied command in order. The test holds it, so it survives a restart of its node.
 #[derive(Clone, Default)]
@@ -112,6 +114,17 @@ pub struct Node {
     pub toys: BTreeMap<GroupId, Toy>,
     pub log: Arc<dyn LogEngine>,
     server: tokio::task::JoinHandle<()>,
+    port: Port,
+}
+
+/// A port that stays bound while its node is down, so that the system gives it to nobody else.
+pub struct Port(TcpSocket);
+
+fn bound(address: SocketAddr) -> TcpSocket {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(address).unwrap();
+    socket
 }
 
 pub struct Settings {
@@ -129,8 +142,9 @@ impl Default for Settings {
 }
 
 impl Node {
-    pub async fn start(id: u64, port: Option<u16>, log: Arc<dyn LogEngine>, settings: &Settings) -> Self {
-        let listener = tokio::net::TcpListener::bind(("127.0.0.1", port.unwrap_or(0))).await.unwrap();
+    pub async fn start(id: u64, port: Option<Port>, log: Arc<dyn LogEngine>, settings: &Settings) -> Self {
+        let port = port.unwrap_or_else(|| Port(bound(([127, 0, 0, 1], 0).into())));
+        let listener = bound(port.0.local_addr().unwrap()).listen(128).unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let peer = Peer { raft_id: id, name: format!("node{id}"), address };
         let runtime = tokio::runtime::Handle::current();
@@ -159,7 +173,7 @@ impl Node {
         let server = tokio::spawn(async move {
             tonic::transport::Server::builder().add_service(service).serve_with_incoming(incoming).await.unwrap();
         });
-        Self { peer, addresses, groups, toys: BTreeMap::new(), log, server }
+        Self { peer, addresses, groups, toys: BTreeMap::new(), log, server, port }
     }
 
     pub async fn open(&mut self, group: GroupId, toy: Toy) -> RaftGroup {
@@ -167,17 +181,12 @@ impl Node {
         self.groups.open(group, Box::new(toy)).await.unwrap()
     }
 
-    pub fn port(&self) -> u16 {
-        self.peer.address.rsplit_once(':').unwrap().1.parse().unwrap()
-    }
-
     /// Stops the server and all groups. The caller gets the log and the states.
-    pub async fn stop(self) -> (u16, Arc<dyn LogEngine>, BTreeMap<GroupId, Toy>) {
-        let port = self.port();
+    pub async fn stop(self) -> (Port, Arc<dyn LogEngine>, BTreeMap<GroupId, Toy>) {
         self.server.abort();
         drop(self.server.await);
         self.groups.shutdown().await;
-        (port, self.log, self.toys)
+        (self.port, self.log, self.toys)
     }
 }
 

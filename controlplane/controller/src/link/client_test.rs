@@ -31,7 +31,9 @@ pub(crate) fn client(given: &[&str], voters: &[&str]) -> ControlClient {
 
 #[tokio::test]
 async fn a_lasting_outage_of_all_controllers_is_not_waited_out_again() {
-    let closed = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let not_listening = tokio::net::TcpSocket::new_v4().unwrap();
+    not_listening.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let closed = not_listening.local_addr().unwrap();
     let client = client(&[&closed.to_string()], &[]);
     *client.last_answer.lock() -= Duration::from_millis(LEADER_SEARCH_MS);
     let asked = tokio::time::timeout(Duration::from_secs(20), client.snapshot(Duration::from_secs(600)));
