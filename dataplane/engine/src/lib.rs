@@ -60,6 +60,10 @@ const BYTES_PER_SYNC: u64 = 1 << 20;
 /// What a long scan reads from a file at once, in bytes: one system call instead of one for each page.
 const SCAN_READAHEAD_BYTES: usize = 128 << 10;
 
+/// Deleted keys that one move of a cursor without bounds passes before it fails, in keys: opening a cursor with bounds costs about as
+/// much. A mass deletion leaves millions of them in a row.
+const UNBOUNDED_SKIPPED_KEYS_MAX: u64 = 32;
+
 /// The resources that the database may use. The defaults suit tools and tests.
 #[derive(Clone, Copy, Debug)]
 pub struct EngineLimits {
@@ -383,6 +387,14 @@ impl Snapshot for RocksSnapshot<'_> {
         Box::new(RocksCursor { engine: self.engine, erasures: self.erasures, iterator })
     }
 
+    fn unbounded_cursor(&self, cf: Cf) -> Box<dyn Cursor + '_> {
+        let mut options = ReadOptions::default();
+        options.set_prefix_same_as_start(cf == Cf::Write);
+        options.set_max_skippable_internal_keys(UNBOUNDED_SKIPPED_KEYS_MAX);
+        let iterator = self.snapshot.raw_iterator_cf_opt(&self.families[cf as usize], options);
+        Box::new(RocksCursor { engine: self.engine, erasures: self.erasures, iterator })
+    }
+
     fn scan_backwards(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_> {
         self.pairs(cf, range, IteratorMode::End)
     }
@@ -442,6 +454,23 @@ mod tests {
             batch.put(Cf::Meta, vec![key], vec![value]);
         }
         batch
+    }
+
+    #[test]
+    fn a_cursor_without_bounds_gives_up_among_deleted_keys_and_can_seek_again() {
+        let folder = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(&folder.path().join("datadb")).unwrap();
+        let mut batch = Batch::default();
+        (0..=200).for_each(|key| batch.put(Cf::Index, vec![key], vec![key]));
+        (10..12).chain(20..200).for_each(|key| batch.delete(Cf::Index, vec![key]));
+        engine.write(batch).unwrap();
+        let snapshot = engine.snapshot();
+        let mut cursor = snapshot.unbounded_cursor(Cf::Index);
+        let found = [10, 20, 200, 5].map(|key| {
+            cursor.seek(&[key]);
+            cursor.key().ok().map(|key| key.unwrap()[0])
+        });
+        assert_eq!(found, [Some(12), None, Some(200), Some(5)]);
     }
 
     #[test]

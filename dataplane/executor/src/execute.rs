@@ -27,7 +27,7 @@ use crate::survey::Survey;
 use phoenixmldb_protocol::transport::{Output, PathCost};
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::Atomic;
-use phoenixmldb_xquery::distribute::{Needs, Reduction};
+use phoenixmldb_xquery::distribute::{Needs, Reduction, Runner};
 use tokio::time::Instant;
 
 /// Sends the results, fills in the run's summary, and returns the values of an aggregate.
@@ -145,7 +145,7 @@ fn follow<'a>(
         AccessPath::Columns => over_columns(run, joined)?,
         AccessPath::Blocks(Blocks::Projected) => {
             let Some(projected) = run.fragment.projected() else { return Ok(Outcome::Declined) };
-            run.task.turn.recruit();
+            run.task.recruit();
 
             // Learning takes the documents, which the cache spares.
             let learns = projection.state != ProjectionState::Cached && !unchecked.is_cache_full;
@@ -190,7 +190,7 @@ fn follow<'a>(
             }
         }
         AccessPath::Blocks(Blocks::Whole) => {
-            run.task.turn.recruit();
+            run.task.recruit();
             let Unchecked { conditions, is_cache_full, prefix } = unchecked;
             let learner = if is_cache_full { Learner::filter(&conditions) } else { Learner::new(run, &conditions) };
             Outcome::Answered(evaluate(run, Scanned { prefix, learner, ..Scanned::default() }, joined)?)
@@ -218,7 +218,7 @@ fn over_candidates(run: &ShardRun<'_>, names: Vec<DocumentName>, joined: &Joined
     if names.len() <= scaled(SELECTED_DOCUMENTS_MIN) {
         return Ok(Outcome::Selected(names));
     }
-    run.task.turn.recruit();
+    run.task.recruit();
     let Some(projected) = run.fragment.projected() else { return Ok(Outcome::Selected(names)) };
     if !run.is_large()? {
         return Ok(Outcome::Selected(names));
@@ -239,9 +239,19 @@ pub(crate) fn evaluate<'a>(
     joined: &JoinedContainers,
 ) -> Result<Vec<Atomic>> {
     let sides = joined.sides(run)?;
-    let context = run.context(&sides.containers);
-    let runner = &mut run.fragment.plan.query.runner(&context);
-    let scan = Scan { run, documents, joined_trees: sides.own_trees };
+    // Each shard has its own sides of a join.
+    let short = run.short().filter(|_| sides.containers.is_empty());
+    let kept = short.and_then(|short| short.runner.take());
+    let mut runner = kept.unwrap_or_else(|| run.fragment.plan.query.runner(&run.context(&sides.containers)));
+    let values = operate(Scan { run, documents, joined_trees: sides.own_trees }, &mut runner)?;
+    if let Some(short) = short {
+        short.runner.set(Some(runner));
+    }
+    Ok(values)
+}
+
+fn operate(scan: Scan<'_>, runner: &mut Runner) -> Result<Vec<Atomic>> {
+    let run = scan.run;
     match &run.fragment.plan.reduction {
         _ if run.fragment.selects_documents => select(scan, runner)?,
         _ if run.request().aggregate => return aggregate(scan, runner),

@@ -16,9 +16,10 @@ use crate::replica::reader::{DocumentVersion, OpenedDocument, ReadyReplica, Sele
 use crate::replica::shared_snapshot::SharedSnapshot;
 use crate::replica::state::StateChanges;
 use crate::schedule::byte_channel::{self, Sender};
+use crate::schedule::short_run::ShortRun;
 use crate::schedule::task::{IsCanceled, Task};
-use crate::schedule::workers::{Turn, Workers};
-use crate::shard_run::{PartSender, ShardRun};
+use crate::schedule::workers::{Job, Turn, Workers};
+use crate::shard_run::{Outlet, ShardRun};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use phoenixmldb_memory::cache::Cache;
@@ -110,7 +111,6 @@ impl Executor {
         ShardReader::new(replica, container, self.caches.clone())
     }
 
-    /// Add the shards that are ready at once, then call [`Execution::start`]. Others can be added later.
     #[must_use]
     pub fn prepare(self: &Arc<Self>, invocation: Invocation) -> Execution {
         let joined = self.fetches.share(&invocation.request.joined, invocation.request.read);
@@ -131,9 +131,7 @@ impl Executor {
 
     /// Starts a scan of all documents, or of those with these sorted names.
     pub fn scan(self: &Arc<Self>, reader: ShardReader, names: Option<Vec<DocumentName>>) -> DocumentStream {
-        let workers = Workers::new(1, Arc::default());
-        workers.start();
-        self.submit(&workers, Schedule { deadline: None, is_streaming: true }, move |task, sender| {
+        let (job, documents) = self.job(Schedule { deadline: None, is_streaming: true }, move |task, sender| {
             reader.for_each(Selection::of(names.as_deref()), |document| {
                 task.checkpoint()?;
                 let content = document.encoded(DOCUMENT_BYTES_MAX)?;
@@ -141,34 +139,41 @@ impl Executor {
                 task.send(sender, Ok(Some((document.stored(), content))), bytes).map(|()| true)
             })?;
             Ok(None)
-        })
+        });
+        Workers::new(1, Arc::default()).submit([job]);
+        documents
     }
 
-    /// Queues work that sends messages and returns the last one.
-    fn submit<T: Send + 'static>(
+    /// A job for work that sends messages and returns the last one.
+    fn job<T: Send + 'static>(
         self: &Arc<Self>,
-        workers: &Arc<Workers>,
         schedule: Schedule,
-        work: impl Fn(&Task<'_>, &Sender<Result<T>>) -> Result<T> + Send + 'static,
-    ) -> BoxStream<'static, Result<T>> {
-        let mut open = Some(self.open.clone());
+        work: impl FnOnce(&Task<'_>, &Sender<Result<T>>) -> Result<T> + Send + 'static,
+    ) -> (Job, BoxStream<'static, Result<T>>) {
+        let open = self.open.clone();
         increment(&self.caches.counters.fragments);
         let (sender, receiver) = byte_channel::channel(FRAGMENT_BYTES_BUFFERED);
         let executor = self.clone();
-        workers.submit(Box::new(move |turn: &Turn| {
+        let job = Box::new(move |turn: &Turn| {
             let probe = sender.clone();
             let is_canceled: IsCanceled =
                 Arc::new(move |now| schedule.deadline.is_some_and(|deadline| now >= deadline) || probe.is_closed());
             let task = Task::new(turn, is_canceled, schedule.is_streaming);
-            // Without an error, the coordinator would take the replica for lost and send the same fragment to the next.
-            let last = catch_panic("scanning documents", || work(&task, &sender));
-            if (task.is_canceled)(Instant::now()) {
-                increment(&executor.caches.counters.fragments_cut_short);
-            }
-            drop(open.take());
-            task.send_last(&sender, last.unwrap_or_else(|error| Err(failed(error))));
-        }));
-        receiver.boxed()
+            let last = executor.guarded(&task, || work(&task, &sender));
+            drop(open);
+            task.send_last(&sender, last);
+        });
+        (job, receiver.boxed())
+    }
+
+    /// Runs the work on one shard.
+    fn guarded<T>(&self, task: &Task<'_>, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        // Without an error, the coordinator would take the replica for lost and send the same fragment to the next.
+        let last = catch_panic("scanning documents", work);
+        if (task.is_canceled)(Instant::now()) {
+            increment(&self.caches.counters.fragments_cut_short);
+        }
+        last.unwrap_or_else(|error| Err(failed(error)))
     }
 
     /// The corrupt or missing blocks that reads have found since the start.
@@ -247,23 +252,25 @@ impl Executor {
 }
 
 impl Execution {
-    /// Queues the fragment for one shard.
-    pub fn add(&self, replica: ReadyReplica) -> FragmentStream {
+    /// Starts the fragment on the shards that are ready. Others can be added later.
+    pub fn add(&self, replicas: Vec<ReadyReplica>) -> Vec<FragmentStream> {
         let SharedRequest { executor, invocation, snapshot, ordered, .. } = &*self.request;
         let request = &invocation.request;
-        let reader = Arc::new(executor.reader(replica, request.container).for_fragment(request, snapshot.clone()));
+        let reader =
+            |replica| Arc::new(executor.reader(replica, request.container).for_fragment(request, snapshot.clone()));
+        let readers = Vec::from_iter(replicas.into_iter().map(reader));
         // A shard that is asked again has to find the same keys, so the timestamp must be fixed.
         if request.limit_spans_shards && request.read.timestamp().is_some() {
-            ordered.add(reader.clone());
+            readers.iter().for_each(|reader| ordered.add(reader.clone()));
         }
-        self.submit(reader, |shared, run| {
+        self.start(readers, |shared, run| {
             let values = execute(run, &shared.joined, &shared.ordered, shared.executor.observer.get().map(Arc::as_ref));
             shared.ordered.withdraw(run.reader);
             values
         })
     }
 
-    /// Queues the fragment for documents that no shard has yet. They are sorted by name.
+    /// Starts the fragment on documents that no shard has yet. They are sorted by name.
     pub fn add_trees(
         &self,
         trees: Vec<(DocumentName, Arc<Tree>)>,
@@ -273,35 +280,54 @@ impl Execution {
         let kv = Arc::new(MemoryKv::default());
         let empty = ReadyReplica { kv, shard: ShardId(0), read_ts: Timestamp::MAX, guard, coordinator };
         let reader = self.request.executor.reader(empty, self.request.invocation.request.container);
-        self.submit(Arc::new(reader), move |shared, run| {
+        let trees: Arc<[_]> = trees.into();
+        let mut streams = self.start(vec![Arc::new(reader)], move |shared, run| {
             let mut documents = Scanned::named(trees.iter().map(|(name, _)| name.clone()).collect());
             run.summary.borrow_mut().documents = trees.len() as u64;
             for (name, tree) in trees.iter().cloned() {
                 let info = VersionInfo { text_bytes: tree.bytes() as u64, ..VersionInfo::default() };
-                documents.opened.insert(name.clone(), OpenedDocument { version: DocumentVersion { name, info }, tree });
+                let version = DocumentVersion { name: name.clone(), info };
+                documents.opened.insert(name, OpenedDocument { version, tree, results: None });
             }
             evaluate(run, documents, &shared.joined)
-        })
+        });
+        streams.remove(0)
     }
 
-    /// `work` sends the results, and returns the values of an aggregate.
-    fn submit(
+    /// `work` sends the results, and returns the values of an aggregate. If the attempt is interrupted, the pool repeats the shard that
+    /// was running, and takes the remaining ones.
+    fn start(
         &self,
-        reader: Arc<ShardReader>,
-        work: impl for<'a> Fn(&SharedRequest, &'a ShardRun<'a>) -> Result<Vec<Atomic>> + Send + 'static,
-    ) -> FragmentStream {
-        let shared = self.request.clone();
-        shared.shards.fetch_add(1, Ordering::Relaxed);
-        let Invocation { request, deadline, .. } = &shared.invocation;
+        readers: Vec<Arc<ShardReader>>,
+        work: impl for<'a> Fn(&SharedRequest, &'a ShardRun<'a>) -> Result<Vec<Atomic>> + Clone + Send + 'static,
+    ) -> Vec<FragmentStream> {
+        let shared = &self.request;
+        let SharedRequest { executor, invocation: Invocation { request, deadline, .. }, .. } = &**shared;
+        let deadline = *deadline;
+        shared.shards.fetch_add(readers.len(), Ordering::Relaxed);
+        let mut streams = Vec::with_capacity(readers.len());
+        if readers.is_empty() {
+            return streams;
+        }
+        self.workers.attempt(|turn| {
+            let _cursors = shared.snapshot.share_cursors();
+            let (task, short) = (Task::new(turn, Arc::new(move |now| now >= deadline), false), ShortRun::default());
+            for reader in &readers {
+                let last = executor.guarded(&task, || shared.run(reader, &task, Outlet::Short(&short), &work));
+                increment(&executor.caches.counters.fragments);
+                streams.push(short.end_shard(last));
+            }
+        });
         let schedule =
-            Schedule { deadline: Some(*deadline), is_streaming: !request.aggregate && request.sort_keys == 0 };
-        self.request
-            .executor
-            .submit(&self.workers, schedule, move |task, sender| shared.run(&reader, task, sender, &work))
-    }
-
-    pub fn start(&self) {
-        self.workers.start();
+            Schedule { deadline: Some(deadline), is_streaming: !request.aggregate && request.sort_keys == 0 };
+        let job = |reader: Arc<ShardReader>| {
+            let (shared, work) = (shared.clone(), work.clone());
+            executor.job(schedule, move |task, sender| shared.run(&reader, task, Outlet::Channel(sender), work))
+        };
+        let (jobs, pooled): (Vec<_>, Vec<_>) = readers.into_iter().skip(streams.len()).map(job).unzip();
+        self.workers.submit(jobs);
+        streams.extend(pooled);
+        streams
     }
 }
 
@@ -311,7 +337,7 @@ impl SharedRequest {
         &self,
         reader: &ShardReader,
         task: &Task<'_>,
-        sender: &PartSender,
+        outlet: Outlet<'_>,
         work: impl for<'a> FnOnce(&Self, &'a ShardRun<'a>) -> Result<Vec<Atomic>>,
     ) -> Result<FragmentPart> {
         let started = Instant::now();
@@ -321,7 +347,7 @@ impl SharedRequest {
         let fragment = fragment.as_ref().map_err(Clone::clone)?;
         let summary = RefCell::new(FragmentSummary { node: invocation.node.clone(), ..FragmentSummary::default() });
         let shards = self.shards.load(Ordering::Relaxed).max(1);
-        let run = ShardRun { invocation, fragment, reader, task, sender, summary, shards, size: OnceCell::new() };
+        let run = ShardRun { invocation, fragment, reader, task, outlet, summary, shards, size: OnceCell::new() };
         let values = work(self, &run)?;
         let mut summary = run.summary.into_inner();
         summary.items += values.len() as u64;

@@ -25,7 +25,7 @@ use phoenixmldb_xquery::{DynamicContext, NoResolver};
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::Instant;
 
 pub(crate) const PLACE: (ShardId, ContainerId) = (ShardId(1), ContainerId(1));
@@ -245,20 +245,16 @@ impl Replica {
     pub(crate) fn parts_in_turn(&self, request: &FragmentRequest, shards: usize) -> Vec<FragmentPart> {
         let _runtime = RUNTIME.enter();
         let execution = self.prepare(request);
-        execution.start();
         (0..shards)
-            .flat_map(|_| futures::executor::block_on_stream(execution.add(self.ready(self.now))))
+            .flat_map(|_| futures::executor::block_on_stream(execution.add(vec![self.ready(self.now)]).remove(0)))
             .map(Result::unwrap)
             .collect()
     }
 
     /// Starts one request on all of these replicas.
     pub(crate) fn start(&self, request: &FragmentRequest, replicas: Vec<ReadyReplica>) -> Vec<FragmentStream> {
-        let _runtime = RUNTIME.enter();
-        let execution = self.prepare(request);
-        let streams = replicas.into_iter().map(|replica| execution.add(replica)).collect();
-        execution.start();
-        streams
+        let _runtime = Handle::try_current().is_err().then(|| RUNTIME.enter());
+        self.prepare(request).add(replicas)
     }
 
     pub(crate) fn parts(&self, request: &FragmentRequest, at: u64) -> Result<Vec<FragmentPart>> {

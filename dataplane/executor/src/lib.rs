@@ -73,6 +73,8 @@ mod projection_test;
 #[cfg(test)]
 mod search_test;
 #[cfg(test)]
+mod short_test;
+#[cfg(test)]
 mod structure_test;
 #[cfg(test)]
 mod values_test;

@@ -344,6 +344,10 @@ pub const REMEMBERED_ERASURES_MAX: usize = 1_024;
 /// Views for which a shard uses the snapshot that its request shares, in views: a lookup or a page takes fewer.
 pub const SHARED_VIEWS_MAX: u64 = 8;
 
+/// Documents of a shard that a short request seeks with its shared cursor, in documents. For more, it pays to open a cursor that steps
+/// from one to the next.
+pub const SOUGHT_DOCUMENTS_MAX: usize = 16;
+
 /// Trees that a walk along an index keeps for the evaluation of its documents, in bytes: pages of thousands of small documents.
 pub const OPENED_TREES_BYTES_MAX: usize = 4 << 20;
 

@@ -6,6 +6,7 @@ use crate::fragment::{BoundFragment, Invocation};
 use crate::limits::{OPTIONAL_BUILD_MS_MIN, READ_REASON_BYTES_MAX};
 use crate::replica::reader::{Document, ShardReader};
 use crate::schedule::byte_channel::Sender;
+use crate::schedule::short_run::ShortRun;
 use crate::schedule::task::Task;
 use phoenixmldb_protocol::transport::{FragmentPart, FragmentRequest, FragmentSummary, Output};
 use phoenixmldb_runtime::threads;
@@ -17,14 +18,19 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-pub(crate) type PartSender = Sender<Result<FragmentPart>>;
+/// Where the results of a shard go.
+#[derive(Clone, Copy)]
+pub(crate) enum Outlet<'a> {
+    Channel(&'a Sender<Result<FragmentPart>>),
+    Short(&'a ShortRun),
+}
 
 pub(crate) struct ShardRun<'a> {
     pub(crate) invocation: &'a Invocation,
     pub(crate) fragment: &'a BoundFragment,
     pub(crate) reader: &'a ShardReader,
     pub(crate) task: &'a Task<'a>,
-    pub(crate) sender: &'a PartSender,
+    pub(crate) outlet: Outlet<'a>,
     pub(crate) summary: RefCell<FragmentSummary>,
     /// The shards of the request on this node, which share its caches. At least one.
     pub(crate) shards: usize,
@@ -123,6 +129,22 @@ impl<'a> ShardRun<'a> {
 
     /// Error: the reader is gone.
     pub(crate) fn send(&self, part: FragmentPart, bytes: usize) -> Result<()> {
-        self.task.send(self.sender, Ok(part), bytes)
+        match self.outlet {
+            Outlet::Channel(sender) => return self.task.send(sender, Ok(part), bytes),
+            Outlet::Short(short) => short.hold(part, bytes),
+        }
+        Ok(())
+    }
+
+    /// Sends one of the last parts, and never waits.
+    pub(crate) fn send_last(&self, part: FragmentPart) {
+        match self.outlet {
+            Outlet::Channel(sender) => self.task.send_last(sender, Ok(part)),
+            Outlet::Short(short) => short.hold(part, 0),
+        }
+    }
+
+    pub(crate) const fn short(&self) -> Option<&'a ShortRun> {
+        if let Outlet::Short(short) = self.outlet { Some(short) } else { None }
     }
 }

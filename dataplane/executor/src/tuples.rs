@@ -6,7 +6,15 @@ use phoenixmldb_xdm::{Atomic, Function, Item, Node, Sequence, Tree};
 use phoenixmldb_xquery::distribute::{Runner, SortKeys};
 use std::sync::Arc;
 
+#[cfg(test)]
+thread_local! {
+    /// The calls of [`run_over`] on this thread.
+    pub(crate) static RUNS: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
+}
+
 pub(crate) fn run_over(runner: &mut Runner, tree: &Arc<Tree>) -> Result<Sequence> {
+    #[cfg(test)]
+    RUNS.set(RUNS.get() + 1);
     runner.run(Sequence::One(Item::Node(Node::root_of(tree)))).map_err(query_error)
 }
 

@@ -8,6 +8,7 @@
 //! | [`cluster_access`], [`kept_trees`] | what an executor needs from the coordinator of its node, and the reverse |
 //! | [`indexing`] | the index entries of documents; which conditions and orders an index answers |
 //! | [`trees`], [`uris`], [`projecting`] | stored documents as the query engine sees them, whole or in parts |
+//! | [`stored_items`] | stored documents as items of a result |
 //! | [`error`], [`limits`], [`item_size`], [`time`] | why requests fail; bounds with their reasons; dates |
 //! | `transport_error` | the ways in which a call to a replica fails |
 
@@ -26,6 +27,7 @@ pub mod projecting;
 pub mod query_info;
 pub mod query_totals;
 pub mod shard_transport;
+pub mod stored_items;
 pub mod time;
 pub mod transport;
 mod transport_error;

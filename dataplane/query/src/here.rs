@@ -23,6 +23,7 @@ use crate::resolver::reader::{ClusterReader, ReadScope};
 use crate::resolver::uris::ClusterResolver;
 use crate::results::batch::{ItemBatch, ItemRun};
 use crate::results::merge::{Merge, ResultSender};
+use crate::results::page::{DeliveredPage, PageItem};
 use phoenixmldb_coordinator::change::{DocumentKey, Write};
 use phoenixmldb_coordinator::documents::read_point::ReadPoint;
 use phoenixmldb_coordinator::engine::{RUNNING, run_engine};
@@ -37,7 +38,7 @@ use phoenixmldb_xdm::budget::out_of_memory;
 use phoenixmldb_xdm::error::fail;
 use phoenixmldb_xdm::serialize::auto;
 use phoenixmldb_xdm::serialize::{Parameters, sequence_within};
-use phoenixmldb_xdm::{Item, NodeKind, size};
+use phoenixmldb_xdm::{Item, NodeKind, QueryBudget, size};
 use phoenixmldb_xquery::functions::parsing::has_parameter_document;
 use phoenixmldb_xquery::web_response::{RESPONSE_KIND, ResponseHead};
 use phoenixmldb_xquery::{Produced, Sources};
@@ -77,6 +78,29 @@ impl BatchWriter<'_> {
                 self.push(&mut written.text, kind, Some(written.kind), item)
             }
         };
+        self.count(kept)
+    }
+
+    fn add_page(&mut self, page: DeliveredPage, budget: &QueryBudget) -> EngineResult<()> {
+        let reader = self.resolver.reader();
+        for item in page.items(reader, self.parameters) {
+            budget.charge(1)?;
+            let kept = match item.map_err(|error| reader.query_error(error))? {
+                PageItem::Item(item) => self.add(Produced::Item(&item))?,
+                PageItem::Written(item) => {
+                    let kept = item.text.len() as u64;
+                    self.batch.push(item);
+                    self.run = None;
+                    self.count(kept)?
+                }
+            };
+            budget.hold(kept)?;
+        }
+        Ok(())
+    }
+
+    /// Ends an item that takes `kept` bytes.
+    fn count(&mut self, kept: u64) -> EngineResult<u64> {
         self.items += 1;
         inline::checkpoint();
         phoenixmldb_memory::check().map_err(out_of_memory)?;
@@ -270,7 +294,10 @@ impl QueryRun<'_> {
                     (sequence.iter().try_for_each(|item| writer.add(Produced::Item(&item)).map(drop)), changes)
                 }
             } else {
-                (query.produce(&context, &parameters, &mut |produced| writer.add(produced)), Vec::new())
+                source.shards.may_deliver_page.store(true, Ordering::Relaxed);
+                let produced = query.produce(&context, &parameters, &mut |produced| writer.add(produced));
+                let page = source.shards.page.lock().take();
+                (produced.and_then(|()| page.map_or(Ok(()), |page| writer.add_page(page, &context.budget))), Vec::new())
             };
             let is_too_long = writer.items > items_max;
             if !is_too_long {

@@ -295,3 +295,7 @@ pub const KEY_SURVEY_PAUSE_MS: u64 = 60_000;
 
 /// Documents with one value that a lookup reads from a value directory, in entries. More of them are on most shards anyway.
 pub const LOOKUP_ENTRIES_MAX: u32 = 256;
+
+/// Time for which the shards of a fragment wait together for the replies of their nodes, in milliseconds: a short fragment within a
+/// region. A retry begins at most that much later.
+pub const SHARED_REPLY_WAIT_MS: u64 = 10;

@@ -137,6 +137,12 @@ pub trait Snapshot: Send + Sync {
         Box::new(ScanCursor::new(self, cf, range))
     }
 
+    /// A cursor for short reads anywhere in a family. It may fail instead of passing many deleted keys, and a seek in
+    /// [`Cf::Write`] may find nothing beyond the versions of its document.
+    fn unbounded_cursor(&self, cf: Cf) -> Box<dyn Cursor + '_> {
+        self.cursor(cf, Vec::new()..vec![u8::MAX; size_of::<u64>()], Caching::Keep)
+    }
+
     /// As [`Snapshot::scan`], the last key first. A database that can do so without reading the whole range replaces this.
     fn scan_backwards(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_> {
         Box::new(self.scan(cf, range).collect::<Vec<_>>().into_iter().rev())

@@ -392,6 +392,10 @@ impl Snapshot for ResidentSnapshot<'_> {
         self.counted().cursor(cf, range, caching)
     }
 
+    fn unbounded_cursor(&self, cf: Cf) -> Box<dyn Cursor + '_> {
+        self.counted().unbounded_cursor(cf)
+    }
+
     fn scan_backwards(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_> {
         self.counted().scan_backwards(cf, range)
     }

@@ -3,7 +3,7 @@
 use crate::cursor::ForwardCursor;
 use crate::dead_ranges::DeadRanges;
 use crate::keyspace;
-use crate::kv::{Caching, Cf, KvError, Snapshot};
+use crate::kv::{Caching, Cf, Cursor, Entry, KvError, Snapshot};
 use crate::limits::LIST_ENTRIES_MAX;
 use crate::version::{Record, VersionInfo};
 use phoenixmldb_types::folders::Folders;
@@ -96,12 +96,20 @@ impl<'a> VisibleVersions<'a> {
 
     /// The version of one document, which is given by [`keyspace::document`]. `None` if it does not exist.
     pub fn find(&mut self, document: &[u8]) -> Result<Option<VersionInfo>, KvError> {
-        let Some((key, value)) = self.records.at_or_after(&keyspace::version(document, self.at))? else {
-            return Ok(None);
-        };
-        let (found, commit_ts) = keyspace::split_version(key)?;
-        Ok(if found == document { Record::decode(value, commit_ts)?.into_put() } else { None })
+        version_in(self.records.at_or_after(&keyspace::version(document, self.at))?, document)
     }
+}
+
+/// As [`VisibleVersions::find`], with any cursor over the versions.
+pub fn seek_version(cursor: &mut dyn Cursor, document: &[u8], at: Timestamp) -> Result<Option<VersionInfo>, KvError> {
+    cursor.seek(&keyspace::version(document, at));
+    version_in(cursor.entry()?, document)
+}
+
+fn version_in(entry: Option<Entry<'_>>, document: &[u8]) -> Result<Option<VersionInfo>, KvError> {
+    let Some((key, value)) = entry else { return Ok(None) };
+    let (found, commit_ts) = keyspace::split_version(key)?;
+    Ok(if found == document { Record::decode(value, commit_ts)?.into_put() } else { None })
 }
 
 #[cfg(test)]
@@ -141,6 +149,8 @@ mod tests {
             for name in NAMES {
                 let expected = mvcc::record_at(&*view, &key(name), Timestamp(at)).unwrap().and_then(Record::into_put);
                 prop_assert_eq!(&sought.find(&key(name)).unwrap(), &expected);
+                let mut anywhere = view.unbounded_cursor(Cf::Write);
+                prop_assert_eq!(&seek_version(&mut *anywhere, &key(name), Timestamp(at)).unwrap(), &expected);
                 if let Some(info) = expected {
                     prop_assert_eq!(listed.next_document().unwrap(), Some((DocumentName::parse(name).unwrap(), info)));
                 }

@@ -4,8 +4,9 @@
 //! result from selected documents.
 
 use crate::fragment::{Fragment, KeyPath};
+use phoenixmldb_xdm::axes::{Axis, walk};
 use phoenixmldb_xdm::error::Result;
-use phoenixmldb_xdm::{Atomic, Node, QName, Str, Tree};
+use phoenixmldb_xdm::{Atomic, Node, NodeKind, QName, Str, Tree};
 use std::sync::Arc;
 
 /// A fragment to run over a collection.
@@ -97,6 +98,27 @@ pub struct RankedTuple {
     pub shard: u32,
 }
 
+/// A node of which each stored document has exactly one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TopNode {
+    /// The document node.
+    Document,
+    /// Its element.
+    Element,
+}
+
+impl TopNode {
+    /// That node below a root. `None`: the tree is no whole document.
+    #[must_use]
+    pub fn of(self, root: &Node) -> Option<Node> {
+        if self == Self::Document {
+            return Some(root.clone());
+        }
+        let mut children = walk(&root.tree, root.pre, Axis::Child);
+        children.find(|row| root.tree.kind(*row) == NodeKind::Element).map(|row| root.at(row))
+    }
+}
+
 /// Identifies a document that the query has read, so that it can be read again.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct DocumentAddress {
@@ -134,6 +156,12 @@ pub trait Shards {
 
     /// Whether the host takes the fragment's results as those of the query. The evaluation then ends without items.
     fn deliver(&self, request: &ShardRequest, sort_keys: usize) -> Result<bool>;
+
+    /// Whether the host takes one node of each tuple's document, in the order of the tuples, as the result of the query. The evaluation
+    /// then ends without items.
+    fn deliver_page(&self, _request: &ShardRequest, _tuples: &[&RankedTuple], _node: TopNode) -> Result<bool> {
+        Ok(false)
+    }
 
     /// A low estimate of the number of documents that [`Self::select`] would give, for which none is read.
     fn expected_matches(&self, _request: &ShardRequest) -> u64 {

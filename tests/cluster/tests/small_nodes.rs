@@ -74,6 +74,30 @@ async fn greedy_queries_end_with_a_reason_and_the_node_stays_small() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_query_that_has_been_short_meets_the_same_limits() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let Some((node, client)) = small_node(folder.path()).await else { return };
+    let text = format!("'{}'", "some words ".repeat(100));
+    let on_shards = format!("collection('c')/n ! string-length(string-join((1 to .) ! {text}))");
+    let here = format!("string-length(string-join((1 to doc('c/n.xml')/n) ! {text}))");
+    let attempts = async || scrape(&node.client, "/metrics").await.sum("phoenixmldb_inline_attempts_total");
+    for query in [on_shards, here] {
+        client.put_document("c", "n.xml", "<n>1</n>").await.unwrap();
+        let before = attempts().await;
+        until("the query is attempted inline", || async {
+            assert_eq!(client.query(&query).await.unwrap().items[0].text, "1100");
+            attempts().await > before + 2.0
+        })
+        .await;
+        client.put_document("c", "n.xml", "<n>1000000</n>").await.unwrap();
+        let error = client.query(&query).await.unwrap_err();
+        assert_eq!(error.code(), Some(Code::QueryLimit), "{error}");
+    }
+    assert_fits(&node);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn responses_that_nobody_reads_give_way_to_other_requests() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();

@@ -104,11 +104,14 @@ impl Model {
             Err(error) => return (Err(error.to_string()), Cost::default()),
         };
         let shards = Arc::new(Sharded::new(trees, &planned, held_bytes_max));
+        let budget = Arc::new(QueryBudget::default());
         let run = || {
-            let (items, _) = planned.query().update(&context_of(case, shards.clone())?)?;
+            let mut context = context_of(case, shards.clone())?;
+            context.budget = budget.clone();
+            let (items, _) = planned.query().update(&context)?;
             Ok(shards.delivered(&planned)?.unwrap_or(items))
         };
-        (serialized(run()), shards.cost())
+        (serialized(run()), Cost { steps: budget.spent(), ..shards.cost() })
     }
 
     /// Applies an updating query. Returns false, and changes nothing, if it fails.

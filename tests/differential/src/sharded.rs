@@ -11,7 +11,7 @@ use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Function, Item, Node, Sequence, Str, Tree};
 use phoenixmldb_xquery::distribute::{FragmentPlan, Reduction, Runner, joined_variable};
 use phoenixmldb_xquery::shards::{
-    Column, DocumentAddress, DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards,
+    Column, DocumentAddress, DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards, TopNode,
 };
 use phoenixmldb_xquery::{DynamicContext, NoResolver, PlannedQuery, Resolver};
 use std::collections::HashMap;
@@ -33,6 +33,8 @@ pub struct Cost {
     pub scans: usize,
     /// Requests for aggregates, groups or pages that no projection could have answered.
     pub unprojected: usize,
+    /// The steps that the coordinator has evaluated.
+    pub steps: u64,
     /// The fragments, for the message of a failed test.
     pub fragments: Vec<String>,
 }
@@ -43,6 +45,7 @@ pub(crate) struct Sharded {
     fetched: Mutex<Fetched>,
     cost: Mutex<Cost>,
     delivered: Mutex<Option<(ShardRequest, usize)>>,
+    page: Mutex<Option<Sequence>>,
     partitions: Mutex<Vec<Vec<Row>>>,
 }
 
@@ -71,6 +74,7 @@ impl Sharded {
             fetched: Mutex::new(Fetched::new(planned)),
             cost: Mutex::default(),
             delivered: Mutex::default(),
+            page: Mutex::default(),
             partitions: Mutex::default(),
         }
     }
@@ -159,7 +163,7 @@ impl Sharded {
     /// The result that the query has left to the shards, if it has.
     pub(crate) fn delivered(&self, planned: &PlannedQuery) -> Result<Option<Sequence>> {
         let Some((request, sort_keys)) = self.delivered.lock().expect("no panic is caught").take() else {
-            return Ok(None);
+            return Ok(self.page.lock().expect("no panic is caught").take());
         };
         let results = self.each_document(&request)?.into_iter().map(|found| found.items).collect::<Result<Vec<_>>>()?;
         let items = results.iter().flat_map(Sequence::iter);
@@ -267,6 +271,13 @@ impl Shards for Sharded {
         let delivered = self.accepts(request).then(|| (request.clone(), sort_keys));
         *self.delivered.lock().expect("no panic is caught") = delivered;
         Ok(self.accepts(request))
+    }
+
+    fn deliver_page(&self, request: &ShardRequest, tuples: &[&RankedTuple], node: TopNode) -> Result<bool> {
+        let roots: HashMap<_, _> = self.trees.documents(request.collection.as_deref())?.collect();
+        let nodes = tuples.iter().filter_map(|tuple| node.of(roots[tuple.document.as_str()]));
+        *self.page.lock().expect("no panic is caught") = Some(nodes.map(Item::Node).collect());
+        Ok(true)
     }
 
     fn size_bytes(&self, collection: &str) -> Option<u64> {

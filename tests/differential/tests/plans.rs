@@ -418,3 +418,48 @@ fn held_documents_have_only_the_parts_that_the_query_reads() {
     ];
     assert_costs(&queries, |cost| (1..=5).contains(&cost.nodes));
 }
+
+#[test]
+fn the_coordinator_does_not_evaluate_the_keys_of_a_page_again() {
+    let queries = [
+        "subsequence(for $o in O[@status = 's1'] order by KEY return $o/note, 3, 20)",
+        "<p>{ (for $o in O where $o/@status = 's1' order by KEY descending return $o)[position() < 21] }</p>",
+        "for $o in O[@status = 's1'] let $n := $o/note order by KEY count $c where $c le 20 return <r c='{$c}'>{$n}</r>",
+        "subsequence(for $o in collection('orders')[*/@status = 's1'] order by KEY return ($o//note, $o//line), 2, 40)",
+        "subsequence(for $o in collection('orders')/*[@status = 's1'] where KEY >= 0 return string($o/@id), 5, 20)",
+    ];
+    // It takes more than 500 steps for each of 20 winners.
+    let queries = queries.map(|query| query.replace("KEY", "sum((1 to 500) ! (. * number($o//total)))"));
+    assert_costs(&queries.each_ref().map(String::as_str), |cost| cost.steps < 4_000);
+}
+
+#[test]
+fn a_page_of_whole_documents_needs_no_trees_on_the_coordinator() {
+    let sorted = "for $o in O[@status = 's1'] order by number($o/total) descending return $o";
+    let pages = |ranges: &[&str]| Vec::from_iter(ranges.iter().map(|range| range.replace('S', sorted)));
+    let exact = pages(&[
+        "subsequence(S, 1, 20)",
+        "subsequence(S, -2, 5)",
+        "subsequence(S, 79, 20)",
+        "let $size := string-length($v) return if ($size) then subsequence(S, 3 * $size, $size) else ()",
+        "head(S)",
+        "(S)[7]",
+        "(S)[position() le 5]",
+        "(S)[position() = 4 to 6]",
+        "(S)[position() >= 4 and 6 >= position()]",
+        "subsequence(O, 21, 20)",
+        "subsequence(for $d in collection('orders') order by $d/*/@date return $d, 2, 2)",
+    ]);
+    assert_costs(&Vec::from_iter(exact.iter().map(String::as_str)), |cost| cost.documents == 0);
+    let others = pages(&[
+        "subsequence(S, 1.5, 2.5)",
+        "(S)[position() lt 5]",
+        "(S)[position() gt 2 and position() le 5]",
+        "(S)[position() le 9 and position() le 5]",
+        "(S)[position() le 5][2]",
+        "reverse(subsequence(S, 1, 3))",
+        "subsequence((S, 1), 1, 3)",
+        "subsequence(S, 1, 3), 1",
+    ]);
+    assert_costs(&Vec::from_iter(others.iter().map(String::as_str)), |cost| (1..10).contains(&cost.documents));
+}

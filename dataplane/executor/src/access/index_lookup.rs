@@ -14,9 +14,9 @@ use crate::replica::reader::View;
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use phoenixmldb_store::dead_ranges::DeadRanges;
-use phoenixmldb_store::kv::Caching;
+use phoenixmldb_store::kv::{Caching, Cursor};
 use phoenixmldb_store::posting::{Mark, Posting};
-use phoenixmldb_store::{Cf, KvError, Snapshot, index_state, keyspace, posting, posting_values};
+use phoenixmldb_store::{Cf, KvError, Snapshot as _, index_state, keyspace, posting, posting_values};
 use phoenixmldb_types::{DocumentName, Timestamp};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,14 +91,7 @@ fn narrow_by(
                 Some(None) => Ok(None),
                 None => {
                     let mut dead = run.reader.dead_keys(view, KeySpace::of(index));
-                    documents(
-                        &*view.snapshot,
-                        &prefix,
-                        condition.stored_postings(),
-                        dead.ranges.get_mut(),
-                        read_ts,
-                        most,
-                    )
+                    documents(view, &prefix, condition.stored_postings(), dead.ranges.get_mut(), read_ts, most)
                 }
             };
             match found.map_err(failed)? {
@@ -118,7 +111,7 @@ fn narrow_by(
 /// It seeks only to a range that is not close to the last posting, so thousands of ranges cost no more than reading the
 /// shard's part of the index.
 fn documents(
-    snapshot: &dyn Snapshot,
+    view: &View<'_>,
     prefix: &[u8],
     ranges: &KeyRanges,
     dead: &mut DeadRanges,
@@ -128,7 +121,7 @@ fn documents(
     let mut names = Vec::new();
     // The database has these few in memory, which saves the cursor a seek for each.
     for range in ranges.all().iter().filter(|range| posting::kind_of_values(range).is_none()) {
-        for pair in snapshot.scan(Cf::Index, [prefix, &range.start].concat()..[prefix, &range.end].concat()) {
+        for pair in view.snapshot.scan(Cf::Index, [prefix, &range.start].concat()..[prefix, &range.end].concat()) {
             let (key, value) = pair?;
             if !posting_values::is_retired(&value, read_ts) {
                 names.push(posting::document_of(&key)?);
@@ -141,13 +134,34 @@ fn documents(
     let mut of_values = ranges.all().iter().filter(|range| posting::kind_of_values(range).is_some());
     let Some(first) = of_values.next() else { return Ok(Some(names.into_iter().collect())) };
     let last = of_values.next_back().unwrap_or(first);
-    let start = [prefix, &first.start].concat();
-    let mut postings = snapshot.cursor(Cf::Index, start.clone()..[prefix, &last.end].concat(), Caching::Keep);
-    postings.seek(&start);
+    let keys = [prefix, &first.start].concat()..[prefix, &last.end].concat();
+    let most = most - names.len();
+    let mut read = |postings: &mut dyn Cursor| {
+        dead.end_run();
+        postings.seek(&keys.start);
+        with_values(postings, &keys.end, (prefix, ranges), dead, read_ts, most)
+    };
+    let found = match view.with_cursor(Cf::Index, &mut read) {
+        Some(found) => found,
+        None => read(&mut *view.snapshot.cursor(Cf::Index, keys.clone(), Caching::Keep))?,
+    };
+    Ok(found.map(|found| names.into_iter().chain(found).collect()))
+}
+
+/// As [`documents`], for the postings from the position of a cursor up to `end`.
+fn with_values(
+    postings: &mut dyn Cursor,
+    end: &[u8],
+    (prefix, ranges): (&[u8], &KeyRanges),
+    dead: &mut DeadRanges,
+    read_ts: Timestamp,
+    most: usize,
+) -> std::result::Result<Option<Vec<DocumentName>>, KvError> {
+    let mut names = Vec::new();
     let skipped_max = if ranges.all().len() > POSTINGS_SKIPPED_MAX { POSTINGS_SKIPPED_MAX } else { 0 };
     let mut skipped = 0;
     let mut retired = 0;
-    while let Some((key, value)) = postings.entry()? {
+    while let Some((key, value)) = postings.entry()?.filter(|(key, _)| *key < end) {
         let posting = &key[prefix.len()..];
         let Some(range) = ranges.at_or_after(posting) else { break };
         let is_wanted = *range.start <= *posting;
@@ -177,5 +191,5 @@ fn documents(
             skipped = 0;
         }
     }
-    Ok(Some(names.into_iter().collect()))
+    Ok(Some(names))
 }

@@ -31,7 +31,7 @@ use phoenixmldb_store::posting::{self, Mark, Posting, Rank};
 use phoenixmldb_store::{Cf, index_state, keyspace};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{DeclaredIndex, DocumentName};
-use phoenixmldb_xdm::{Sequence, ValueRange};
+use phoenixmldb_xdm::{Sequence, ValueRange, size};
 use phoenixmldb_xquery::DynamicContext;
 use phoenixmldb_xquery::distribute::Runner;
 use phoenixmldb_xquery::distribute::projection::{Projected, Run};
@@ -152,14 +152,15 @@ impl Walk<'_> {
         let document = view.document(&version);
         let tree = document.tree(&run.request().container_name, document.open()?)?;
         let found = run_over(&mut self.runner, &tree);
+        let held_bytes = tree.bytes() + found.iter().flatten().map(|item| size::of_item(&item) as usize).sum::<usize>();
         run.task.checkpoint()?;
         if found.as_ref().is_ok_and(Sequence::is_empty) {
             run.examine(&document)?;
             chosen.names.remove(name);
-        } else if self.opened_bytes + tree.bytes() <= OPENED_TREES_BYTES_MAX {
+        } else if self.opened_bytes + held_bytes <= OPENED_TREES_BYTES_MAX {
             run.examine(&document)?;
-            self.opened_bytes += tree.bytes();
-            chosen.opened.insert(name.clone(), OpenedDocument { version, tree });
+            self.opened_bytes += held_bytes;
+            chosen.opened.insert(name.clone(), OpenedDocument { version, tree, results: found.as_ref().ok().cloned() });
         }
         // A document that fails has no keys, and fails again when the fragment runs over the chosen ones.
         keys(run, self.order, &found.unwrap_or_default())

@@ -10,9 +10,11 @@ use crate::limits::{
 use crate::replica::reader::{Content, Document, DocumentVersion, OpenedDocument, Selection};
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
+use crate::tuples::run_over;
 use phoenixmldb_protocol::trees;
 use phoenixmldb_types::DocumentName;
-use phoenixmldb_xdm::{Node, Tree};
+use phoenixmldb_xdm::{Node, Sequence, Tree};
+use phoenixmldb_xquery::distribute::Runner;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -92,7 +94,7 @@ impl Scan<'_> {
         let Self { run, documents: Scanned { names, opened, prefix, mut learner }, joined_trees } = self;
         if names.as_ref().is_some_and(|names| names.len() == opened.len()) {
             let view = run.reader.view()?;
-            for OpenedDocument { version, tree } in opened.into_values() {
+            for OpenedDocument { version, tree, .. } in opened.into_values() {
                 run.task.checkpoint()?;
                 if !visit(&view.revisited(&version), tree)? {
                     break;
@@ -136,6 +138,21 @@ impl Scan<'_> {
             learner.finish(run);
         }
         Ok(())
+    }
+
+    /// As [`Self::each_document`], with what the fragment finds in each. It does not run again where an access path has run it.
+    pub(crate) fn each_result(
+        mut self,
+        runner: &mut Runner,
+        mut visit: impl FnMut(&Document<'_>, Arc<Tree>, Sequence) -> Result<bool>,
+    ) -> Result<()> {
+        let opened = self.documents.opened.values_mut();
+        let mut known: HashMap<u64, Sequence> =
+            opened.filter_map(|opened| Some((opened.tree.serial(), opened.results.take()?))).collect();
+        self.each_document(|document, tree| {
+            let results = known.remove(&tree.serial()).map_or_else(|| run_over(runner, &tree), Ok)?;
+            visit(document, tree, results)
+        })
     }
 
     /// Calls `visit` with a few documents at a time, because a shard can be larger than the memory.

@@ -120,7 +120,7 @@ fn segment(
     bytes_max: u64,
     until: Instant,
 ) -> Result<Option<Segment>> {
-    run.task.turn.recruit();
+    run.task.recruit();
     let bytes_max = usize::try_from(bytes_max).unwrap_or(usize::MAX);
     let mut runner = search.fields.runner(&run.context(&[]));
     let mut builder = SegmentBuilder::new(bound.words.form());

@@ -5,7 +5,7 @@ use crate::access::scan::Scan;
 use crate::error::{Result, failed, query_error};
 use crate::limits::DISTINCT_REMEMBERED_MAX;
 use crate::shard_run::ShardRun;
-use crate::tuples::{document_name, last_member, run_over, run_over_all, tuple};
+use crate::tuples::{document_name, last_member, run_over_all, tuple};
 use phoenixmldb_xdm::{Atomic, Sequence};
 use phoenixmldb_xquery::distribute::Runner;
 use std::collections::HashSet;
@@ -49,8 +49,8 @@ pub(crate) fn distinct(scan: Scan<'_>, runner: &mut Runner) -> Result<()> {
     let run = scan.run;
     let mut writer = Writer::new(run);
     let mut seen = HashSet::new();
-    scan.each_document(|document, tree| {
-        for result in run_over(runner, &tree)?.iter() {
+    scan.each_result(runner, |document, _, results| {
+        for result in results.iter() {
             let (keys, _) = tuple(&result, run.request().sort_keys)?;
             // Only identical values are left out. The coordinator finds the other duplicates.
             let identities: Vec<_> = keys.iter().flatten().map(Atomic::identity).collect();

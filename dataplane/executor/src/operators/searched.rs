@@ -209,7 +209,7 @@ fn each_result(
     let names = documents_of(hits);
     run.summary.borrow_mut().expected_documents = Some(names.len() as u64);
     if names.len() > scaled(SELECTED_DOCUMENTS_MIN) {
-        run.task.turn.recruit();
+        run.task.recruit();
     }
     let mut runner = query.runner(&run.context(&[]));
     each_tree(run, &names, |name, tree| {

@@ -37,7 +37,7 @@ pub(crate) fn select(scan: Scan<'_>, runner: &mut Runner) -> Result<()> {
         })?;
     }
     if !batch.documents.is_empty() {
-        run.task.send_last(run.sender, Ok(batch.take()));
+        run.send_last(batch.take());
     }
     Ok(())
 }

@@ -25,7 +25,7 @@ fn subtree(run: &ShardRun<'_>) -> Result<Vec<NameTest>> {
 pub(crate) fn send_structure(run: &ShardRun<'_>) -> Result<()> {
     let (shard, container) = run.reader.place();
     run.reader.caches.columns.record_demand(shard, container, Instant::now());
-    run.task.turn.recruit();
+    run.task.recruit();
     let mut structure = Structure::default();
     let within = subtree(run)?;
     let mut collector = Collector::within(within.clone());

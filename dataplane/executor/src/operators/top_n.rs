@@ -7,7 +7,7 @@ use crate::limits::{ATTACHED_DOCUMENTS_BYTES_MAX, FIRST_BYTES_KEPT_MAX, FIRST_TU
 use crate::replica::reader::DocumentVersion;
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
-use crate::tuples::{run_over, tuple};
+use crate::tuples::tuple;
 use phoenixmldb_protocol::transport::{DocumentContent, Output, SelectedDocument};
 use phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN;
 use phoenixmldb_xdm::atomic::Moment;
@@ -47,8 +47,8 @@ pub(crate) fn top_n(scan: Scan<'_>, runner: &mut Runner, wanted: TopN<'_>) -> Re
     let mut writer = Writer::new(run);
     let mut kinds = Kinds::default();
     let mut held = Contenders { wanted, tuples: Vec::new(), bytes: 0 };
-    scan.each_document(|document, tree| {
-        for result in run_over(runner, &tree)?.iter() {
+    scan.each_result(runner, |document, tree, results| {
+        for result in results.iter() {
             let (keys, items) = tuple(&result, sort_keys)?;
             let items = items.len() as u64;
             let is_first_of_kind = kinds.add(&keys);

@@ -12,8 +12,8 @@ use crate::cache::documents::{CachedDocument, DocumentRef};
 use crate::error::{Result, failed};
 use crate::limits::TREE_PER_TEXT_BYTES;
 use crate::limits::{
-    ANNOUNCED_PER_TEXT_BYTES, OUTLINED_BLOCKS_MIN, SCAN_PAGE_DOCUMENTS, SHARED_VIEWS_MAX, SWEPT_CACHED_DOCUMENTS_MAX,
-    SWEPT_PAGE_DOCUMENTS,
+    ANNOUNCED_PER_TEXT_BYTES, OUTLINED_BLOCKS_MIN, SCAN_PAGE_DOCUMENTS, SHARED_VIEWS_MAX, SOUGHT_DOCUMENTS_MAX,
+    SWEPT_CACHED_DOCUMENTS_MAX, SWEPT_PAGE_DOCUMENTS,
 };
 use crate::metrics::increment;
 use crate::scale::scaled;
@@ -26,15 +26,15 @@ use phoenixmldb_store::content::{self, DamagedBlock};
 use phoenixmldb_store::cursor::ReadAhead;
 use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::keyspace::MetaTag;
-use phoenixmldb_store::kv::Caching;
+use phoenixmldb_store::kv::{Caching, Cursor};
 use phoenixmldb_store::mvcc::VersionInfo;
 use phoenixmldb_store::outline::WantedByFormat;
-use phoenixmldb_store::visible::VisibleVersions;
-use phoenixmldb_store::{Cf, EncodedDocument, Kv, Snapshot, keyspace, mvcc, tally};
+use phoenixmldb_store::visible::{VisibleVersions, seek_version};
+use phoenixmldb_store::{Cf, EncodedDocument, Kv, KvError, Snapshot, keyspace, mvcc, tally};
 use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
-use phoenixmldb_xdm::{EventSink, Tree};
+use phoenixmldb_xdm::{EventSink, Sequence, Tree};
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::hash::Hash;
@@ -97,6 +97,8 @@ pub(crate) struct DocumentVersion {
 pub(crate) struct OpenedDocument {
     pub(crate) version: DocumentVersion,
     pub(crate) tree: Arc<Tree>,
+    /// What the fragment finds in it, if that is known.
+    pub(crate) results: Option<Sequence>,
 }
 
 /// Which documents a reader visits.
@@ -436,13 +438,25 @@ impl<'a> View<'a> {
         reader.hidden.iter().filter(move |name| reader.is_in_folder(name))
     }
 
+    pub(crate) fn with_cursor<T>(
+        &self,
+        cf: Cf,
+        read: impl FnOnce(&mut dyn Cursor) -> std::result::Result<T, KvError>,
+    ) -> Option<T> {
+        self.reader.snapshot.with_cursor(&self.snapshot, cf, read)
+    }
+
     /// The version that the reader sees; `None` if the document does not exist.
     pub(crate) fn version(&self, name: &DocumentName) -> Result<Option<DocumentVersion>> {
         if !self.reader.sees(name) {
             return Ok(None);
         }
         let (shard, container) = self.reader.place();
-        let info = read::info(&*self.snapshot, shard, container, name, self.reader.replica.read_ts).map_err(failed)?;
+        let at = self.reader.replica.read_ts;
+        let sought =
+            self.with_cursor(Cf::Write, |cursor| seek_version(cursor, &keyspace::document(shard, container, name), at));
+        let info =
+            sought.map_or_else(|| read::info(&*self.snapshot, shard, container, name, at), Ok).map_err(failed)?;
         let info = info.filter(|info| info.media_type.is_none());
         Ok(info.map(|info| DocumentVersion { name: name.clone(), info }))
     }
@@ -456,6 +470,17 @@ impl<'a> View<'a> {
         caching: Caching,
         mut visit: impl FnMut(DocumentVersion) -> Result<bool>,
     ) -> Result<bool> {
+        if let Some(names) = &mut remaining.names
+            && names.len() <= SOUGHT_DOCUMENTS_MAX.min(documents_max)
+            && self.reader.snapshot.shares_cursors()
+        {
+            while let Some(name) = names.split_off_first() {
+                if self.version(name)?.map(&mut visit).transpose()? == Some(false) {
+                    return Ok(false);
+                }
+            }
+            return Ok(true);
+        }
         let (shard, container) = self.reader.place();
         let after = remaining.after.as_ref().map(DocumentName::as_str);
         let range = keyspace::name_range(shard, container, &self.reader.folder, after);

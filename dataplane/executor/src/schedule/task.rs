@@ -17,7 +17,7 @@ use tokio::time::Instant;
 pub(crate) type IsCanceled = Arc<dyn Fn(Instant) -> bool + Send + Sync>;
 
 pub(crate) struct Task<'a> {
-    pub(crate) turn: &'a Turn,
+    turn: &'a Turn,
     pub(crate) is_canceled: IsCanceled,
     recruit_at: Cell<Instant>,
     /// When a streaming task stops holding up the other shards, whose first results the reader needs as well.
@@ -31,6 +31,11 @@ impl<'a> Task<'a> {
         let recruit_at = Cell::new(turn.started + Duration::from_millis(RECRUIT_INTERVAL_MS));
         let hand_over_at = is_streaming.then(|| Instant::now() + Duration::from_millis(STREAMING_TURN_MS));
         Self { turn, is_canceled, recruit_at, hand_over_at, has_sent: Cell::new(false) }
+    }
+
+    /// Asks for another thread for the remaining shards, because this one has much work.
+    pub(crate) fn recruit(&self) {
+        self.turn.recruit();
     }
 
     /// Lets other work proceed; call it before each document. Error: the task has been canceled, or lacks memory.

@@ -3,8 +3,7 @@
 //! One thread takes the shards in turn, which is fastest for a lookup. A shard with much work recruits more threads, up
 //! to the number of cores. Each request has its own workers, so a long query holds up no other.
 //!
-//! The thread that starts a short request takes its shards itself, as an [`inline`] attempt. If that is interrupted, the pool
-//! repeats the shard that was running, and takes the remaining ones.
+//! The thread that starts a short request takes its shards itself, as one [`inline`] attempt without jobs.
 
 use crate::limits::THREAD_OVERHEAD_BYTES;
 use parking_lot::Mutex;
@@ -17,8 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// It runs again only if it was interrupted.
-pub(crate) type Job = Box<dyn FnMut(&Turn) + Send>;
+pub(crate) type Job = Box<dyn FnOnce(&Turn) + Send>;
 
 pub(crate) struct Workers {
     threads_max: usize,
@@ -33,7 +31,6 @@ struct Queue {
     jobs: VecDeque<Job>,
     /// Threads of the pool that take the next job when theirs is done.
     threads: usize,
-    is_started: bool,
     /// The time of all jobs that the pool has finished. `None` until it has been given one.
     pooled: Option<Duration>,
 }
@@ -41,7 +38,7 @@ struct Queue {
 /// The right of a thread to take jobs.
 pub(crate) struct Turn {
     workers: Arc<Workers>,
-    /// It is the only one of its request, and sends nothing before a job has ended.
+    /// It belongs to an attempt, which has no jobs to pass on.
     is_inline: bool,
     is_held: Cell<bool>,
     pub(crate) started: Instant,
@@ -56,7 +53,6 @@ impl Drop for Workers {
 }
 
 impl Workers {
-    /// Jobs only queue until [`Self::start`], so that a quick worker does not run out of them and end.
     pub(crate) fn new(threads_max: usize, history: Arc<History>) -> Arc<Self> {
         Arc::new(Self {
             threads_max,
@@ -66,47 +62,23 @@ impl Workers {
         })
     }
 
-    pub(crate) fn submit(self: &Arc<Self>, job: Job) {
-        self.queue.lock().jobs.push_back(job);
-        self.dispatch();
-    }
-
-    pub(crate) fn start(self: &Arc<Self>) {
-        self.queue.lock().is_started = true;
-        self.dispatch();
-    }
-
-    fn dispatch(self: &Arc<Self>) {
-        let mut queue = self.queue.lock();
-        if !queue.is_started || queue.jobs.is_empty() {
-            return;
-        }
-        if queue.pooled.is_none() && (inline::is_running() || self.history.is_promising()) {
-            let mut jobs = std::mem::take(&mut queue.jobs);
-            drop(queue);
-            self.account.enter(|| self.attempt(&mut jobs));
-            queue = self.queue.lock();
-            queue.jobs.append(&mut jobs);
-        }
-        drop(queue);
+    /// Jobs that are ready together should be submitted together, so that a quick worker does not run out of them and end.
+    pub(crate) fn submit(self: &Arc<Self>, jobs: impl IntoIterator<Item = Job>) {
+        self.queue.lock().jobs.extend(jobs);
         self.add_thread_below(1);
     }
 
-    /// Runs jobs on this thread, and removes those that have ended.
-    fn attempt(self: &Arc<Self>, jobs: &mut VecDeque<Job>) {
-        let turn = Turn::new(self.clone(), true);
-        self.history.attempt(|| {
-            while let Some(job) = jobs.front_mut() {
-                job(&turn);
-                jobs.pop_front();
-                turn.send_unsent();
-            }
-        });
+    /// Runs work on this thread until it ends or is interrupted, unless the request is unlikely to be short.
+    pub(crate) fn attempt(self: &Arc<Self>, work: impl FnOnce(&Turn)) {
+        let is_pooled = self.queue.lock().pooled.is_some();
+        if !is_pooled && (inline::is_running() || self.history.is_promising()) {
+            self.account.enter(|| self.history.attempt(|| work(&Turn::new(self.clone(), true))));
+        }
     }
 
     fn add_thread_below(self: &Arc<Self>, threads: usize) {
         let mut queue = self.queue.lock();
-        if !queue.is_started || queue.jobs.is_empty() || queue.threads >= threads {
+        if queue.jobs.is_empty() || queue.threads >= threads {
             return;
         }
         queue.threads += 1;
@@ -115,7 +87,7 @@ impl Workers {
         let workers = self.clone();
         let take_jobs = move || {
             let turn = Turn::new(workers, false);
-            while let Some(mut job) = turn.next_job() {
+            while let Some(job) = turn.next_job() {
                 job(&turn);
             }
             *turn.workers.queue.lock().pooled.get_or_insert_default() += turn.started.elapsed();
@@ -144,12 +116,6 @@ impl Turn {
     }
 
     pub(crate) fn flush(&self) {
-        if !self.is_inline {
-            self.send_unsent();
-        }
-    }
-
-    fn send_unsent(&self) {
         self.unsent.borrow_mut().drain(..).for_each(|send| send());
     }
 
@@ -164,7 +130,7 @@ impl Turn {
     ///
     /// A request can so come to have a thread for each shard, and is therefore charged for them.
     pub(crate) fn hand_over(&self) {
-        if !self.is_inline && self.is_held.replace(false) {
+        if self.is_held.replace(false) {
             self.workers.account.add(THREAD_OVERHEAD_BYTES);
             self.workers.queue.lock().threads -= 1;
             self.recruit();
@@ -192,33 +158,12 @@ mod tests {
     async fn short_jobs_share_one_thread() {
         let workers = Workers::new(4, Arc::default());
         let (done, ended) = channel();
-        for done in std::iter::repeat_n(done, 16) {
-            workers.submit(Box::new(move |_| done.send(std::thread::current().id()).unwrap()));
-        }
-        workers.start();
+        let job = |done: std::sync::mpsc::Sender<_>| {
+            Box::new(move |_: &Turn| done.send(std::thread::current().id()).unwrap()) as Job
+        };
+        workers.submit(std::iter::repeat_n(done, 16).map(job));
         let threads: Vec<_> = ended.iter().collect();
         assert_eq!((threads.len(), threads.iter().collect::<HashSet<_>>().len()), (16, 1));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn the_pool_repeats_an_interrupted_job_and_no_message_is_sent_twice() {
-        let history = Arc::new(History::default());
-        history.record(Duration::ZERO);
-        let workers = Workers::new(1, history);
-        let (sent, received) = channel();
-        let here = std::thread::current().id();
-        for (number, sent) in std::iter::repeat_n(sent, 3).enumerate() {
-            workers.submit(Box::new(move |turn| {
-                let (sent, is_here) = (sent.clone(), std::thread::current().id() == here);
-                turn.send_soon(move || sent.send((number, is_here)).unwrap());
-                turn.flush();
-                if number == 1 {
-                    threads::waiting(|| ());
-                }
-            }));
-        }
-        workers.start();
-        assert_eq!(Vec::from_iter(received), [(0, true), (1, false), (2, false)]);
     }
 
     #[tokio::test]
@@ -227,12 +172,11 @@ mod tests {
             let workers = Workers::new(threads_max, Arc::default());
             let (second, awaited) = channel();
             let (done, ended) = channel();
-            workers.submit(Box::new(move |turn| {
+            let first: Job = Box::new(move |turn| {
                 make_room(turn);
                 done.send(awaited.recv()).unwrap();
-            }));
-            workers.submit(Box::new(move |_| second.send("the second has run").unwrap()));
-            workers.start();
+            });
+            workers.submit([first, Box::new(move |_| second.send("the second has run").unwrap())]);
             assert_eq!(ended.recv(), Ok(Ok("the second has run")));
         }
     }

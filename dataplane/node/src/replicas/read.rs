@@ -13,7 +13,7 @@ use super::local_reads::position_of;
 use crate::error::failed;
 use crate::limits::BLOCKS_ANSWER_BYTES;
 use crate::transactions::locks::LockScope;
-use futures::FutureExt;
+use futures::{FutureExt, TryFutureExt, future};
 use phoenixmldb_executor::{InstallGuard, Invocation, NameScope, ReadyReplica, StoredVersion, check_view, stored};
 use phoenixmldb_protocol::transport::{
     BatchRead, BatchReadRequest, BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart,
@@ -366,22 +366,30 @@ impl Replicas {
             deadline: tokio::time::Instant::now() + limit,
             is_local: reader == Reader::Local,
         });
+        let mut ready = Vec::with_capacity(shards.len());
+        // `None` stands for the next of the replicas that need not wait. They start together, so that one thread can serve them all.
         let start = |&shard: &ShardId| {
-            let replicas = self.clone();
-            let execution = execution.clone();
-            let folder = folder.clone();
-            let mut start = async move {
+            let (replicas, folder) = (self.clone(), folder.clone());
+            let mut replica = Box::pin(async move {
                 let ready = replicas.prepare_read(shard, read, LockScope::Names(container, &folder)).await?;
                 let ready = replicas.watch_purges(ready, read, (shard, container), NameScope::Prefix(folder))?;
-                Ok(execution.add(replicas.ready_replica(shard, ready)))
+                Ok(replicas.ready_replica(shard, ready))
+            });
+            match (&mut replica).now_or_never() {
+                Some(Ok(replica)) => {
+                    ready.push(replica);
+                    None
+                }
+                Some(Err(error)) => Some(future::err(error).boxed()),
+                None => {
+                    let execution = execution.clone();
+                    Some(replica.map_ok(move |replica| execution.add(vec![replica]).remove(0)).boxed())
+                }
             }
-            .boxed();
-            // Replicas that need not wait are queued together, so that one thread can serve them all.
-            (&mut start).now_or_never().map_or(start, |started| futures::future::ready(started).boxed())
         };
-        let starts = shards.iter().map(start).collect();
-        execution.start();
-        starts
+        let starts: Vec<Option<FragmentStart>> = shards.iter().map(start).collect();
+        let mut started = execution.add(ready).into_iter().map(|parts| future::ok(parts).boxed());
+        starts.into_iter().filter_map(|start| start.or_else(|| started.next())).collect()
     }
 
     /// Runs a fragment over documents that a transaction of this node has written.
@@ -398,9 +406,7 @@ impl Replicas {
             deadline: tokio::time::Instant::now() + limit,
             is_local: true,
         });
-        let parts = execution.add_trees(trees, self.coordinator.get().map(|coordinator| coordinator.clone() as _));
-        execution.start();
-        parts
+        execution.add_trees(trees, self.coordinator.get().map(|coordinator| coordinator.clone() as _))
     }
 
     /// Reads all documents of a container, in name order.

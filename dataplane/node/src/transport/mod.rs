@@ -120,6 +120,7 @@ impl NodeTransport {
             self.replicas.wait_cut_off(shard).await;
         };
         tokio::select! {
+            biased;
             answer = with_limit(limit, attempt) => answer,
             () = cut_off => {
                 Err(TransportError::Lost("no response, and the local replica is cut off from its group".to_owned()))

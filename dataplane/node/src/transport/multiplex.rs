@@ -7,7 +7,7 @@
 //!
 //! The coordinator merges shards by document name, so it may leave one unread while it waits for another. The node
 //! therefore sends only [`SHARD_WINDOW_BYTES`] of a shard ahead of its reader, and the coordinator can always accept
-//! whatever arrives.
+//! whatever arrives. Results that are complete when the call begins are short, and are sent at once.
 
 use super::fragment_wire::{part_from_wire, part_to_wire};
 use super::wire::{error_from_wire, error_to_wire, failure_from_wire, failure_to_wire};
@@ -47,19 +47,33 @@ pub(crate) fn respond(
 ) -> BoxStream<'static, FragmentsResponse> {
     let mut controls = BTreeMap::new();
     let mut responses = stream::SelectAll::new();
-    for (shard, start) in shards {
+    let mut complete = Vec::new();
+    let mut numbers: Vec<u32> = Vec::new();
+    for (shard, mut start) in shards {
+        numbers.push(shard);
+        match (&mut start).now_or_never() {
+            Some(Ok(parts)) if parts.size_hint().1 == Some(parts.size_hint().0) => {
+                complete.push((shard, parts));
+                continue;
+            }
+            Some(started) => start = future::ready(started).boxed(),
+            None => {}
+        }
         let (consumed, window) = watch::channel(0);
         let (events, cancel) = stream::abortable(events(start, window));
         controls.insert(shard, (consumed, cancel));
         responses.push(events.map(move |event| FragmentsResponse { shard, event: Some(event) }));
     }
-    let shards: Vec<u32> = controls.keys().copied().collect();
+    let complete = stream::iter(complete).flat_map(|(shard, parts)| {
+        let parts = parts.map(|part| part.map(part_to_wire).map_or_else(failure, Event::Part));
+        enclosed(parts).map(move |event| FragmentsResponse { shard, event: Some(event) })
+    });
     let canceled = async move { account.canceled().await }.shared();
     let outcome = canceled.clone();
     let failures = future::lazy(move |_| {
         let shortage = outcome.now_or_never();
         let fail = move |shard| Some(FragmentsResponse { shard, event: Some(failure(shortage?.into())) });
-        stream::iter(shards.into_iter().filter_map(fail))
+        stream::iter(numbers.into_iter().filter_map(fail))
     });
     let control = requests.for_each(move |request| {
         match request.kind {
@@ -71,7 +85,11 @@ pub(crate) fn respond(
         }
         future::ready(())
     });
-    responses.take_until(canceled).chain(failures.flatten_stream()).take_until(control).boxed()
+    complete.chain(responses).take_until(canceled).chain(failures.flatten_stream()).take_until(control).boxed()
+}
+
+fn enclosed(parts: impl Stream<Item = Event>) -> impl Stream<Item = Event> {
+    stream::iter([Event::Started(true)]).chain(parts).chain(stream::iter([Event::Ended(true)]))
 }
 
 fn events(start: FragmentStart, consumed: watch::Receiver<u64>) -> BoxStream<'static, Event> {
@@ -90,9 +108,7 @@ fn events(start: FragmentStart, consumed: watch::Receiver<u64>) -> BoxStream<'st
         })
     };
     let events = start.map(move |started| match started {
-        Ok(started) => {
-            stream::iter([Event::Started(true)]).chain(parts(started)).chain(stream::iter([Event::Ended(true)])).boxed()
-        }
+        Ok(started) => enclosed(parts(started)).boxed(),
         Err(error) => stream::iter([failure(error)]).boxed(),
     });
     events.flatten_stream().boxed()
@@ -216,7 +232,7 @@ mod tests {
             Ok(part())
         });
         let last = FragmentPart { summary: Some(FragmentSummary::default()), ..FragmentPart::default() };
-        let long = stream::iter(std::iter::repeat_n(part(), 500).chain([last]).map(Ok));
+        let long = stream::iter(std::iter::repeat_n(part(), 500).chain([last]).map(Ok).filter(|_| true));
         let refused = future::err(TransportError::NotLeader { leader: None });
         let node = vec![
             future::pending().boxed(),

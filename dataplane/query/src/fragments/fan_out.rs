@@ -1,9 +1,9 @@
 //! Starts a fragment on many shards, with one request to each node.
 //!
-//! Each shard is retried on its own, as any other read. Only the first attempts share a request.
+//! Each shard is retried on its own, as any other read. Only the first attempts share a request, and a short wait for its reply.
 
 use crate::coordinator::QueryCoordinator;
-use crate::limits::LOCAL_LOOKUP_DISTANCE_MS_MIN;
+use crate::limits::{LOCAL_LOOKUP_DISTANCE_MS_MIN, SHARED_REPLY_WAIT_MS};
 use futures::future::{join_all, ready};
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
@@ -18,7 +18,7 @@ use phoenixmldb_types::{MapNode, NodeName, ShardId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 /// Ends a shard's result with an error as soon as the current request is canceled, however long the shard takes for its next part.
 fn until_canceled(parts: FragmentStream) -> FragmentStream {
@@ -34,6 +34,11 @@ fn until_canceled(parts: FragmentStream) -> FragmentStream {
     futures::stream::try_unfold((parts, Meter::clone(&account)), next).fuse().boxed()
 }
 
+/// Waits for the answer of a shard, and leaves it in place.
+async fn settle(start: &mut FragmentStart) {
+    *start = ready((&mut *start).await).boxed();
+}
+
 impl QueryCoordinator {
     /// Returns the stream of each shard, in the order of `shards`, or the reason why no replica serves it. A shard
     /// that has been split is replaced by its children.
@@ -47,6 +52,22 @@ impl QueryCoordinator {
         let mut first_attempts: BTreeMap<ShardId, (NodeName, FragmentStart)> = BTreeMap::new();
         let mut local = self.start_on_followers(shards, request, left).await;
         let others = Vec::from_iter(shards.iter().copied().filter(|shard| !local.contains_key(shard)));
+        let mut remote: Vec<(NodeName, Vec<ShardId>, Vec<FragmentStart>)> = Vec::new();
+        // A leader usually answers at once, and then needs nothing that prepares for retries. Returns whether all have.
+        let mut take_answers = |node: &NodeName, shards: Vec<ShardId>, starts: Vec<FragmentStart>| {
+            for (shard, mut start) in shards.into_iter().zip(starts) {
+                match (!request.read.is_stale()).then(|| (&mut start).now_or_never()).flatten() {
+                    Some(Ok(parts)) => {
+                        self.router().record_leader_answer(shard, node.clone());
+                        local.insert(shard, parts);
+                    }
+                    Some(failed) => drop(first_attempts.insert(shard, (node.clone(), ready(failed).boxed()))),
+                    None => drop(first_attempts.insert(shard, (node.clone(), start))),
+                }
+            }
+            first_attempts.is_empty()
+        };
+        let mut may_wait = !request.read.is_stale();
         for (node, shards) in self.by_first_candidate(&others, request) {
             let is_own = node.name == *self.router().own();
             if !is_own {
@@ -54,18 +75,21 @@ impl QueryCoordinator {
                 inline::interrupt();
             }
             let starts = self.transport().clone().fragments(&node, &shards, request, left);
-            for (shard, mut start) in shards.into_iter().zip(starts) {
-                // A leader here usually answers at once, and then needs nothing that prepares for retries.
-                let at_once = (is_own && !request.read.is_stale()).then(|| (&mut start).now_or_never()).flatten();
-                match at_once {
-                    Some(Ok(parts)) => {
-                        self.router().record_leader_answer(shard, node.name.clone());
-                        local.insert(shard, parts);
-                    }
-                    Some(failed) => drop(first_attempts.insert(shard, (node.name.clone(), ready(failed).boxed()))),
-                    None => drop(first_attempts.insert(shard, (node.name.clone(), start))),
-                }
+            if is_own {
+                may_wait &= take_answers(&node.name, shards, starts);
+            } else {
+                remote.push((node.name, shards, starts));
             }
+        }
+        if may_wait && !remote.is_empty() {
+            // The shards of a node share its reply, in their order.
+            let replies = remote.iter_mut().filter_map(|(.., starts)| starts.last_mut()).map(settle);
+            drop(
+                timeout(left.min(Duration::from_millis(SHARED_REPLY_WAIT_MS)), join_all(Vec::from_iter(replies))).await,
+            );
+        }
+        for (node, shards, starts) in remote {
+            take_answers(&node, shards, starts);
         }
         if local.len() == shards.len() {
             return shards

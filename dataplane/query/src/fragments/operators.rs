@@ -12,17 +12,18 @@ use crate::limits::{GROUP_PARTITIONS_MAX, REPLAYED_STEPS_MAX, REPLAYS_MAX};
 use crate::resolver::reader::{ClusterReader, Fetched};
 use crate::results::group_spill::SpilledGroups;
 use crate::results::merge::Partials;
+use crate::results::page::DeliveredPage;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::Output;
 use phoenixmldb_runtime::threads::inline;
-use phoenixmldb_types::{DocumentName, ShardId};
+use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId};
 use phoenixmldb_xdm::error::{Error, Result};
 use phoenixmldb_xdm::{Atomic, Limit, Node, Tree};
 use phoenixmldb_xquery::Sources;
 use phoenixmldb_xquery::fragment::error_with_code;
 use phoenixmldb_xquery::shards::{
-    DocumentAddress, DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards,
+    DocumentAddress, DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards, TopNode,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -64,6 +65,9 @@ pub(crate) struct ClusterShards {
     /// Their partitions are numbered consecutively.
     spilled: Mutex<Vec<SpilledGroups>>,
     pub(crate) may_deliver: AtomicBool,
+    /// Whoever sets it has to write [`Self::page`] after the evaluation.
+    pub(crate) may_deliver_page: AtomicBool,
+    pub(crate) page: Mutex<Option<DeliveredPage>>,
 }
 
 fn is_same(one: &ShardRequest, other: &ShardRequest) -> bool {
@@ -82,6 +86,8 @@ impl ClusterShards {
             answers: Mutex::default(),
             spilled: Mutex::default(),
             may_deliver: AtomicBool::new(true),
+            may_deliver_page: AtomicBool::new(false),
+            page: Mutex::default(),
         }
     }
 
@@ -152,6 +158,11 @@ impl ClusterShards {
 
     fn wait<T>(&self, work: impl Future<Output = Fetched<T>>) -> Result<T> {
         self.reader.runtime.block_on(work).map_err(|error| self.reader.query_error(error))
+    }
+
+    fn container_of(&self, request: &ShardRequest) -> Result<MapContainer> {
+        let name = self.reader.container_of(request.collection.as_deref())?;
+        self.wait(async { self.reader.find_container(&ContainerName::parse(&name)?).await })
     }
 
     fn pushed_target(&self, request: &ShardRequest) -> Result<Option<Target>> {
@@ -244,9 +255,7 @@ impl Shards for ClusterShards {
 
     fn documents_of(&self, request: &ShardRequest, tuples: &[&RankedTuple]) -> Result<Vec<Node>> {
         let reader = &self.reader;
-        let name = reader.container_of(request.collection.as_deref())?;
-        let container =
-            self.wait(async { reader.find_container(&phoenixmldb_types::ContainerName::parse(&name)?).await })?;
+        let container = self.container_of(request)?;
         let documents = self.wait(reader.named_documents(&container, tuples))?;
         reader.has_fetched.store(true, Ordering::Relaxed);
         let mut roots = BTreeMap::new();
@@ -266,6 +275,24 @@ impl Shards for ClusterShards {
     fn deliver(&self, request: &ShardRequest, sort_keys: usize) -> Result<bool> {
         let target = if self.may_deliver.load(Ordering::Relaxed) { self.pushed_target(request)? } else { None };
         Ok(target.map(|target| *self.handover.lock() = Some(Handover::Result { target, sort_keys })).is_some())
+    }
+
+    fn deliver_page(&self, request: &ShardRequest, tuples: &[&RankedTuple], node: TopNode) -> Result<bool> {
+        let reader = &self.reader;
+        // Trees of this node are written fastest by the engine.
+        if !self.may_deliver_page.load(Ordering::Relaxed) || reader.has_only_trees(tuples.len()) {
+            return Ok(false);
+        }
+        let container = self.container_of(request)?;
+        if reader.is_written(&container, "") || reader.key_in(&container).is_some() {
+            return Ok(false);
+        }
+        let mut documents = self.wait(reader.named_documents(&container, tuples))?;
+        reader.has_fetched.store(true, Ordering::Relaxed);
+        let places = BTreeMap::from_iter(tuples.iter().map(|tuple| tuple.document.as_str()).zip(0_usize..));
+        documents.sort_by_cached_key(|(_, document)| places.get(document.stored.name.as_str()).copied());
+        *self.page.lock() = Some(DeliveredPage { container, documents, node });
+        Ok(true)
     }
 
     /// Asks one shard, if possible without a round trip.

@@ -158,6 +158,13 @@ impl ClusterReader {
         self.ranked_tuples(target, FragmentRequest { limit_spans_shards, ..request(limit) }).await
     }
 
+    /// Whether the last tuples have come with at least so many documents, all of them as trees.
+    pub(crate) fn has_only_trees(&self, documents: usize) -> bool {
+        let attached = self.attached.lock();
+        attached.len() >= documents
+            && attached.values().all(|(_, document)| matches!(document.content, DocumentContent::Tree(_)))
+    }
+
     /// The stored documents of some tuples in name order, each with its shard.
     pub(crate) async fn named_documents(
         &self,

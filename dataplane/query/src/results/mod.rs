@@ -4,6 +4,7 @@ pub(crate) mod batch;
 pub(crate) mod csv;
 pub(crate) mod group_spill;
 pub(crate) mod merge;
+pub(crate) mod page;
 pub(crate) mod partial_groups;
 pub(crate) mod spill;
 pub(crate) mod spill_space;

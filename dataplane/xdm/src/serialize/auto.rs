@@ -23,12 +23,21 @@ pub fn parameters(indent: bool) -> Parameters {
     Parameters { is_auto: true, indent, ..Parameters::default() }
 }
 
+fn wants_json(parameters: &Parameters) -> bool {
+    parameters.json_nodes && !matches!(parameters.method, Method::Text | Method::Csv)
+}
+
+/// Whether [`json_node`] gives the text that a [`crate::json::JsonWriter`] writes.
+#[must_use]
+pub fn wants_compact_json(parameters: &Parameters) -> bool {
+    wants_json(parameters) && !parameters.indent && parameters.encoding.eq_ignore_ascii_case("UTF-8")
+}
+
 /// The JSON text of a node of a JSON document, if [`Parameters::json_nodes`] asks for it. `None` for all other items, and
 /// with the methods that write no markup.
 pub fn json_node(item: &Item, parameters: &Parameters) -> Result<Option<String>> {
-    let is_wanted = parameters.json_nodes && !matches!(parameters.method, Method::Text | Method::Csv);
-    let Some(json) = item.as_node().filter(|_| is_wanted).and_then(to_json) else { return Ok(None) };
-    if !parameters.indent && parameters.encoding.eq_ignore_ascii_case("UTF-8") {
+    let Some(json) = item.as_node().filter(|_| wants_json(parameters)).and_then(to_json) else { return Ok(None) };
+    if wants_compact_json(parameters) {
         return Ok(Some(json));
     }
     let encoding = parameters.encoding.clone();

@@ -119,6 +119,24 @@ fn method(value: &str) -> Result<Method> {
 }
 
 impl Parameters {
+    /// Whether they need nothing but the markup itself.
+    #[must_use]
+    pub fn is_plain(&self) -> bool {
+        self.method == Method::Xml
+            && !self.indent
+            && self.omit_declaration
+            && self.standalone.is_none()
+            && self.doctype_system.is_none()
+            && self.doctype_public.is_none()
+            && self.cdata_section_elements.is_empty()
+            && self.item_separator.is_none()
+            && !self.undeclare_prefixes
+            && self.character_map.is_empty()
+            && self.normalization_form.is_none()
+            && matches!(self.version.as_deref(), None | Some("1.0"))
+            && self.encoding.eq_ignore_ascii_case("utf-8")
+    }
+
     /// Sets a parameter from its text. Lists contain names as `Q{uri}local` or local names. Errors: SEPM0016, SEPM0017.
     pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
         let trimmed = value.trim();

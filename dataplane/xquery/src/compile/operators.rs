@@ -115,6 +115,8 @@ pub(crate) struct Page {
     /// The body sorts by a list of values, as `fn:sort` does, and `order` has a key for each of them. That gives the same order
     /// only if the values of each key are of one type and can all be compared.
     pub(crate) sorts_lists: bool,
+    /// If its bounds are integers, the result of the query is exactly the items between them.
+    pub(crate) is_result: bool,
     /// Yields the sort keys and the number of items of each tuple.
     pub(crate) remote: Option<Remote>,
 }

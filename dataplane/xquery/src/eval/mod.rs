@@ -36,6 +36,7 @@ mod merge_sort;
 mod modules;
 mod operators;
 mod order_by;
+mod page_winners;
 mod path;
 mod path_summary;
 mod positions;

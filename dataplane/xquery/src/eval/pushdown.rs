@@ -4,6 +4,7 @@ use super::Evaluator;
 use super::access::Overflow;
 use super::context::Env;
 use super::group_partitions::{partitions_value, rows_as_arrays};
+use super::page_winners::TuplePerDocument;
 use super::sorting::{kind_of, several_sort_values, sorted_order};
 use crate::compile::operators::{Access, Delivery, Last, Page, Remote, Scan};
 use crate::compile::plan::{Clause, Op, Plan};
@@ -137,6 +138,19 @@ impl Evaluator {
         Ok(number.filter(|number| number.is_finite()))
     }
 
+    fn has_integer_bounds(&mut self, page: &Page, env: &mut Env) -> Result<bool> {
+        let (Last::Position(last) | Last::Length(last)) = &page.last;
+        for bound in page.first.iter().chain([last]) {
+            let value = self.speculate(bound, env)?.and_then(|value| value.single());
+            // Positions are computed as doubles.
+            if !matches!(value, Some(Item::Atomic(Atomic::Integer(number, _))) if number.to_i64().is_some_and(|number| i32::try_from(number).is_ok()))
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// Bounds are rounded outwards, because `fn:subsequence` rounds and comparisons with `position()` do not.
     pub(crate) fn page_positions(&mut self, page: &Page, env: &mut Env) -> Result<Option<Positions>> {
         let first = match &page.first {
@@ -265,14 +279,24 @@ impl Evaluator {
             position += tuple.items;
             if position > positions.start { inside.push(tuple) } else { before.push(tuple) }
         }
+        let body = TuplePerDocument::of(scan);
+        if let Some(body) = body.as_ref().filter(|body| page.is_result && body.returns_node())
+            && self.has_integer_bounds(page, env)?
+            && shards.deliver_page(&request, &inside, body.node)?
+        {
+            return Ok(Some(Sequence::Empty));
+        }
         // The fetched documents yield their earlier tuples too. Placeholders stand for those of all other documents.
         let fetched: HashSet<&str> = inside.iter().map(|tuple| tuple.document.as_str()).collect();
         let skipped = before.iter().filter(|tuple| !fetched.contains(tuple.document.as_str()));
         let skipped = usize::try_from(skipped.map(|tuple| tuple.items).sum::<u64>()).unwrap_or(usize::MAX);
         self.hold(size::places(skipped))?;
         let placeholders: Sequence = std::iter::repeat_n(placeholder(), skipped).collect();
-        let documents = shards.documents_of(&request, &inside)?.into_iter().map(Item::Node).collect();
-        let items = self.over_documents(scan, documents, env)?;
+        let roots = shards.documents_of(&request, &inside)?;
+        let items = match body.and_then(|body| Some((body.nodes(&inside, &roots)?, body))) {
+            Some((nodes, body)) => self.items_of_winners(&body, nodes, env)?,
+            None => self.over_documents(scan, roots.into_iter().map(Item::Node).collect(), env)?,
+        };
         self.concat(vec![placeholders, items]).map(Some)
     }
 }

@@ -13,7 +13,7 @@ use crate::query::{Produced, Receiver};
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::json_markup::with_escapes;
 use phoenixmldb_xdm::serialize::xml::XmlWriter;
-use phoenixmldb_xdm::serialize::{self, Method, Parameters};
+use phoenixmldb_xdm::serialize::{self, Parameters};
 use phoenixmldb_xdm::{EventSink, Flattened, Function, Item, Node, NodeKind, QueryBudget, Sequence};
 use std::sync::Arc;
 
@@ -30,26 +30,9 @@ pub(super) struct Output<'a> {
     json_nodes: bool,
 }
 
-/// Whether the parameters need nothing but the markup itself.
-fn is_plain(parameters: &Parameters) -> bool {
-    parameters.method == Method::Xml
-        && !parameters.indent
-        && parameters.omit_declaration
-        && parameters.standalone.is_none()
-        && parameters.doctype_system.is_none()
-        && parameters.doctype_public.is_none()
-        && parameters.cdata_section_elements.is_empty()
-        && parameters.item_separator.is_none()
-        && !parameters.undeclare_prefixes
-        && parameters.character_map.is_empty()
-        && parameters.normalization_form.is_none()
-        && matches!(parameters.version.as_deref(), None | Some("1.0"))
-        && parameters.encoding.eq_ignore_ascii_case("utf-8")
-}
-
 /// Runs a program and serializes its result.
 pub(crate) fn serialize(program: &Arc<Program>, dynamic: &DynamicContext, parameters: &Parameters) -> Result<String> {
-    if !is_plain(parameters) {
+    if !parameters.is_plain() {
         return serialize::sequence_within(&super::run(program, dynamic)?.0, parameters, &dynamic.budget);
     }
     parameters.check()?;
@@ -68,7 +51,7 @@ pub(crate) fn produce(
     parameters: &Parameters,
     receiver: Receiver<'_>,
 ) -> Result<()> {
-    if is_plain(parameters) && parameters.check().is_ok() {
+    if parameters.is_plain() && parameters.check().is_ok() {
         let Parameters { is_auto, json_nodes, .. } = *parameters;
         let output = Output { receiver: Some(receiver), is_auto, json_nodes, ..Output::default() };
         return write(program, dynamic, output).map(drop);

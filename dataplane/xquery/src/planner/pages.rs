@@ -32,11 +32,21 @@ use std::sync::Arc;
 struct Bounds {
     first: Option<Plan>,
     last: Option<Last>,
+    /// Even if they are integers, the expression may give something else than the items between them.
+    is_loose: bool,
 }
 
 impl Bounds {
     fn at(position: &Plan) -> Self {
-        Self { first: Some(position.clone()), last: Some(Last::Position(position.clone())) }
+        Self::new(Some(position), Some(Last::Position(position.clone())))
+    }
+
+    fn new(first: Option<&Plan>, last: Option<Last>) -> Self {
+        Self { first: first.cloned(), last, is_loose: false }
+    }
+
+    fn loosened_if(self, is_loose: bool) -> Self {
+        Self { is_loose: self.is_loose || is_loose, ..self }
     }
 
     /// A position at or behind the last one.
@@ -62,22 +72,26 @@ impl Bounds {
         match &condition.op {
             Op::And(parts) => parts.iter().try_fold(Self::default(), |all, part| {
                 let more = Self::of_condition(part, is_position)?;
-                Some(Self { first: all.first.or(more.first), last: all.last.or(more.last) })
+                let is_repeated =
+                    all.first.is_some() && more.first.is_some() || all.last.is_some() && more.last.is_some();
+                let is_loose = all.is_loose || more.is_loose || is_repeated;
+                Some(Self { first: all.first.or(more.first), last: all.last.or(more.last), is_loose })
             }),
             Op::GeneralCompare(op, left, right, _) | Op::ValueCompare(op, left, right, _) => {
                 let is_left = is_position(left);
                 let bound = if is_left { right } else { is_position(right).then_some(left)? };
-                Some(match (op, is_left, &bound.op) {
-                    (Eq, _, Op::Range(first, last)) => {
-                        Self { first: Some(Plan::clone(first)), last: Some(Last::Position(Plan::clone(last))) }
-                    }
+                let bounds = match (op, is_left, &bound.op) {
+                    // A value comparison with a range is an error.
+                    (Eq, _, Op::Range(first, last)) => Self::new(Some(first), Some(Last::Position(Plan::clone(last))))
+                        .loosened_if(matches!(condition.op, Op::ValueCompare(..))),
                     (Eq, ..) => Self::at(bound),
                     (Lt | Le, true, _) | (Gt | Ge, false, _) => {
-                        Self { first: None, last: Some(Last::Position(Plan::clone(bound))) }
+                        Self::new(None, Some(Last::Position(Plan::clone(bound))))
                     }
-                    (Gt | Ge, true, _) | (Lt | Le, false, _) => Self { first: Some(Plan::clone(bound)), last: None },
+                    (Gt | Ge, true, _) | (Lt | Le, false, _) => Self::new(Some(bound), None),
                     (Ne, ..) => return None,
-                })
+                };
+                Some(bounds.loosened_if(matches!(op, Lt | Gt)))
             }
             _ => None,
         }
@@ -89,7 +103,12 @@ impl Bounds {
         let bounds = Self::of_condition(condition, &|plan| matches!(plan.op, Op::Local(slot) if slot == counter))?;
         let Last::Position(last) = bounds.last? else { return None };
         let is_known_before = dependencies(&last).free.iter().all(|slot| !bound_here.contains(slot));
-        is_known_before.then_some(Self { first: None, last: Some(Last::Position(last)) })
+        is_known_before.then_some(Self::up_to(last))
+    }
+
+    /// For an expression that does more than take these items.
+    const fn up_to(last: Plan) -> Self {
+        Self { first: None, last: Some(Last::Position(last)), is_loose: true }
     }
 }
 
@@ -101,7 +120,7 @@ fn sliced(plan: &mut Plan) -> Option<(&mut Plan, Bounds)> {
             [sequence, range @ ..] => match range {
                 [] if is_head => Some((sequence, Bounds::at(&integer(1)))),
                 [first, length] if is_subsequence => {
-                    Some((sequence, Bounds { first: Some(first.clone()), last: Some(Last::Length(length.clone())) }))
+                    Some((sequence, Bounds::new(Some(first), Some(Last::Length(length.clone())))))
                 }
                 _ => None,
             },
@@ -119,7 +138,7 @@ fn sliced(plan: &mut Plan) -> Option<(&mut Plan, Bounds)> {
                 }
                 _ => return None,
             };
-            Some((sequence, bounds))
+            Some((sequence, bounds.loosened_if(predicates.len() > 1)))
         }
         Op::Flwor(clauses, _) => {
             let (Clause::For { slot, allowing_empty: false, position: Some(position), input, .. }, rest) =
@@ -134,13 +153,13 @@ fn sliced(plan: &mut Plan) -> Option<(&mut Plan, Bounds)> {
 }
 
 impl Planner {
-    pub(super) fn plan_page(&mut self, plan: &mut Plan) -> bool {
+    pub(super) fn plan_page(&mut self, plan: &mut Plan, is_result: bool) -> bool {
         if self.plan_counted_page(plan) {
             return true;
         }
         let Some((sequence, bounds)) = sliced(plan) else { return false };
         let may_skip = bounds.first.is_some();
-        if self.plan_range(sequence, bounds) && may_skip {
+        if self.plan_range(sequence, bounds.loosened_if(!is_result)) && may_skip {
             self.check_page(plan);
         }
         // The scan has been planned, and the other operands are next.
@@ -151,7 +170,7 @@ impl Planner {
     fn plan_range(&mut self, sequence: &mut Plan, bounds: Bounds) -> bool {
         if let Op::Sequence(members) = &mut sequence.op {
             if let Some(end) = bounds.end().filter(|end| self.afford(members.len().saturating_mul(size(end)))) {
-                let prefix = Bounds { first: None, last: Some(Last::Position(end)) };
+                let prefix = Bounds::up_to(end);
                 for member in members {
                     deeper(|| self.plan_range(member, prefix.clone()));
                 }
@@ -227,7 +246,7 @@ impl Planner {
 
     /// Replaces a sequence with the scan of a page. `counts_tuples` says that the positions are those of its tuples.
     fn page_of(&mut self, sequence: &mut Plan, bounds: Bounds, sorted_at: Option<usize>, counts_tuples: bool) -> bool {
-        let Bounds { mut first, last: Some(mut last) } = bounds else { return false };
+        let Bounds { mut first, last: Some(mut last), is_loose } = bounds else { return false };
         let (Last::Position(last_bound) | Last::Length(last_bound)) = &mut last;
         let mut plans: Vec<&mut Plan> = first.iter_mut().chain([last_bound]).collect();
         let updates = |plan: &Plan| self.declarations.traits(plan).updates;
@@ -264,7 +283,8 @@ impl Planner {
             }
         };
         let remote = self.remote(&shipped, Shipment::computing(detached.documents, Some("first")));
-        *sequence = self.scan(detached, Mode::Page(Box::new(Page { first, last, order, sorts_lists, remote })));
+        let page = Page { first, last, order, sorts_lists, is_result: !is_loose, remote };
+        *sequence = self.scan(detached, Mode::Page(Box::new(page)));
         true
     }
 }

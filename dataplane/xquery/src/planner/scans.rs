@@ -50,7 +50,7 @@ impl Planner {
     fn choose_operator(&mut self, plan: &mut Plan, is_result: bool, used: Use) {
         let is_planned = self.site != Site::Shard
             && (is_result && self.plan_delivery(plan)
-                || self.plan_page(plan)
+                || self.plan_page(plan, is_result)
                 || self.plan_aggregate(plan)
                 || self.plan_union_aggregate(plan)
                 || self.plan_statistics(plan)

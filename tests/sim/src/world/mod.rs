@@ -157,6 +157,8 @@ pub struct World {
     opened_calls: Mutex<std::collections::BTreeMap<String, u64>>,
     /// The calls of data nodes to each other, also those on lasting streams.
     pub shard_calls: AtomicU64,
+    /// The messages on lasting streams, in both directions.
+    pub stream_messages: Arc<AtomicU64>,
     /// Snapshots that were installed by processes which have ended.
     installed: AtomicU64,
     /// Held while an old disk catches up, and without a control plane while replicas move. A node that has lost its vote and does not know it yet
@@ -246,6 +248,7 @@ impl World {
             late_requests_until: Mutex::new(Instant::now()),
             opened_calls: Mutex::default(),
             shard_calls: AtomicU64::new(0),
+            stream_messages: Arc::default(),
             installed: AtomicU64::new(0),
             moving: Arc::default(),
             is_log_lost: AtomicBool::new(false),

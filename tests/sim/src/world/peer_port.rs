@@ -186,7 +186,7 @@ impl SimDialer {
         let carrier = move |body, requests| {
             dialer.clone().call(address.clone(), purpose, Request::from_parts(head.clone(), body), requests).boxed()
         };
-        Ok(peer_stream::split(frames, Box::new(carrier), server.has_ended.subscribe()))
+        Ok(peer_stream::split(frames, Box::new(carrier), server.has_ended.subscribe(), world.stream_messages.clone()))
     }
 
     async fn call(

@@ -17,6 +17,8 @@ use phoenixmldb_proto::multiplex::{PREFIX_BYTES, with_prefix};
 use phoenixmldb_types::Code;
 use prost::Message;
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::watch;
 use tonic::Status;
 use tonic::body::Body;
@@ -72,10 +74,12 @@ struct Splitter {
     frames: BoxStream<'static, Result<CallFrame, Status>>,
     calls: BTreeMap<u64, CarriedCall>,
     replies: SelectAll<BoxStream<'static, ReplyFrame>>,
+    messages: Arc<AtomicU64>,
 }
 
 impl Splitter {
     fn accept(&mut self, frame: CallFrame) {
+        self.messages.fetch_add(1, Ordering::Relaxed);
         let id = frame.id;
         let (controls, later) = unbounded();
         let call = match &frame.kind {
@@ -116,6 +120,7 @@ impl Splitter {
                 biased;
                 frame = self.frames.next() => self.accept(frame?.ok()?),
                 Some(reply) = self.replies.next() => {
+                    self.messages.fetch_add(1, Ordering::Relaxed);
                     if reply.ends_call {
                         self.calls.remove(&reply.id).into_iter().for_each(|call| call.replies.abort());
                     }
@@ -127,8 +132,19 @@ impl Splitter {
 }
 
 /// The response to a request that opens a stream. It breaks when the server's process ends.
-pub(super) fn split(frames: Body, carrier: Carrier, server_ended: watch::Receiver<bool>) -> Response<Body> {
-    let splitter = Splitter { carrier, frames: messages(frames), calls: BTreeMap::new(), replies: SelectAll::new() };
+pub(super) fn split(
+    frames: Body,
+    carrier: Carrier,
+    server_ended: watch::Receiver<bool>,
+    counter: Arc<AtomicU64>,
+) -> Response<Body> {
+    let splitter = Splitter {
+        carrier,
+        frames: messages(frames),
+        calls: BTreeMap::new(),
+        replies: SelectAll::new(),
+        messages: counter,
+    };
     let replies =
         stream::unfold(
             splitter,

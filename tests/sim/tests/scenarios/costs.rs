@@ -10,8 +10,10 @@ use phoenixmldb_query::{QueryCoordinator, QueryRequest, ResultPart, Summary};
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_sim::scenarios::value_directories::create_index;
 use phoenixmldb_types::{Code, GroupId, IndexChange, IndexDefinition, TxnHandle, exposition};
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 const SHARDS: u32 = 16;
 const ORDERS: u64 = 480;
@@ -77,7 +79,9 @@ async fn lookup_reads(cluster: &Cluster, here: &QueryCoordinator) -> [u64; 3] {
         let (found, _) = strong(here, &format!("collection('c')/o[@id = 'o{number}']/@id/string()")).await;
         assert_eq!(found, format!("o{number}"));
     };
+    // The second compiles the form for varying literals.
     lookup(0).await;
+    lookup(1).await;
     let before = storage_reads(cluster);
     for number in 1..=REPEATS {
         lookup(number).await;
@@ -170,7 +174,7 @@ fn a_lookup_and_a_page_cost_a_node_as_much_as_they_would_with_one_shard() {
                 snapshots <= 3 && point_reads <= 5,
                 "{size} nodes: {snapshots} snapshots, {point_reads} point reads"
             );
-            assert!(iterators <= u64::from(SHARDS).div_ceil(size) + 2, "{size} nodes: {iterators} iterators");
+            assert!(iterators <= 2, "{size} nodes: {iterators} iterators");
 
             let filtered = TOP_TEN.replace("/o order", "/o[kind = 'k1'] order");
             let bounded = TOP_TEN.replace("/o order", "/o[total < 100] order");
@@ -188,6 +192,91 @@ fn a_lookup_and_a_page_cost_a_node_as_much_as_they_would_with_one_shard() {
             }
         });
     }
+}
+
+#[test]
+fn a_short_query_is_one_message_and_one_reply_for_each_other_node() {
+    for size in [3, 12] {
+        with_orders(size, async |cluster, here| {
+            let documents = TOP_TEN.replace("return $o/total", "return $o");
+            for text in
+                ["collection('c')/o[@id = 'o7']", "count(collection('c')/o[@customer = 'c1'])", TOP_TEN, &documents]
+            {
+                let (_, summary) = strong(here, text).await;
+                let nodes = BTreeSet::from_iter(summary.shards.iter().map(|(_, shard)| shard.node.as_str()));
+                let others = nodes.iter().filter(|node| **node != "node1").count() as u64;
+                let mut messages = u64::MAX;
+                // Any run may coincide with background calls.
+                for _ in 0..5 {
+                    let before = cluster.world.stream_messages.load(Ordering::Relaxed);
+                    strong(here, text).await;
+                    messages = messages.min(cluster.world.stream_messages.load(Ordering::Relaxed) - before);
+                }
+                // The timestamp may take a call too.
+                assert!((2 * others..=2 * others + 2).contains(&messages), "{messages} for {others} nodes: {text}");
+            }
+        });
+    }
+}
+
+#[test]
+fn a_page_of_a_few_candidates_opens_two_iterators_on_a_node() {
+    with_orders(1, async |cluster, here| {
+        let ids = String::from_iter((0..50).map(|number| format!("'o{number}', ")));
+        let of_ids =
+            format!("subsequence(for $o in collection('c')/o[@id = ({ids}'')] order by $o/kind return $o, 1, 20)");
+        // A walk merges the postings of all shards, so it has an iterator for each.
+        let filtered = TOP_TEN.replace("/o order", "/o[kind = 'k1'] order");
+        for (text, iterators_max) in [(of_ids, 2), (filtered, u64::from(SHARDS) + 2)] {
+            strong(here, &text).await;
+            let before = storage_reads(cluster)[0][2];
+            for _ in 0..REPEATS {
+                assert!(documents(&strong(here, &text).await.1, None) >= 20);
+            }
+            let iterators = (storage_reads(cluster)[0][2] - before) / REPEATS;
+            assert!(iterators <= iterators_max, "{iterators} iterators for {text}");
+        }
+    });
+}
+
+#[test]
+fn a_page_of_documents_is_the_same_from_blocks_and_from_trees() {
+    with_orders(3, async |_, here| {
+        let sorted = "for $o in collection('c')/o[@customer = 'c1'] order by xs:decimal($o/total) return $o";
+        let items = async |text: String, method: &str| {
+            let mut request = request(&text, ReadConsistency::Strong);
+            request.style.method = method.to_owned();
+            let (mut parts, mut items) = (here.query(request, LIMIT).await.unwrap(), Vec::new());
+            while let ResultPart::Items(batch) = parts.recv().await.unwrap().unwrap() {
+                items.extend(batch.items().map(|(text, run)| [text, &run.kind, &run.document].map(str::to_owned)));
+            }
+            items
+        };
+        for method in ["", "auto", "text", "json"] {
+            let all = items(sorted.to_owned(), method).await;
+            for _ in 0..2 {
+                assert_eq!(items(format!("subsequence({sorted}, 3, 20)"), method).await, all[2..22], "{method}");
+            }
+        }
+    });
+}
+
+#[test]
+fn a_short_query_outlasts_a_silent_node_and_holds_up_no_other() {
+    with_orders(3, async |cluster, here| {
+        let (expected, _) = strong(here, TOP_TEN).await;
+        let (_, summary) = strong(here, TOP_TEN).await;
+        assert!(summary.shards.iter().any(|(_, shard)| shard.node == "node3"));
+        cluster.world.network.isolate(&[3]);
+        let meanwhile = async {
+            sleep(Duration::from_millis(100)).await;
+            let begun = Instant::now();
+            assert_eq!((strong(here, "1 + 1").await.0, begun.elapsed()), ("2".to_owned(), Duration::ZERO));
+        };
+        let ((found, summary), ()) = tokio::join!(strong(here, TOP_TEN), meanwhile);
+        assert_eq!(found, expected);
+        assert!(summary.shards.iter().all(|(_, shard)| shard.node != "node3"));
+    });
 }
 
 #[test]
@@ -245,7 +334,12 @@ fn a_query_on_columns_finds_each_recent_write_only_once() {
         };
         futures::future::join_all((0..ORDERS / 2).map(store)).await;
         let mut iterators = Vec::new();
-        for text in [queries[0], queries[0], queries[1]] {
+        // A query that has been short would find the writes with one iterator, so these are new.
+        for text in [
+            "count(collection('c')/o[kind eq 'new'])",
+            "sum(collection('c')/o[kind = 'new']/total)",
+            "collection('c')/o[kind eq 'new']/string(total)",
+        ] {
             let before = storage_reads(cluster)[0][2];
             let (found, summary) = strong(here, text).await;
             assert_eq!((&*found, documents(&summary, None)), ("1", ORDERS / 2), "{text}");
