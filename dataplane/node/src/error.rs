@@ -117,6 +117,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
             .with("answering", answering.join(","))
             .with("silent", silent.join(",")),
         CoordinatorError::ShardUnavailable { shard, .. }
+        | CoordinatorError::ReadInterrupted { shard, .. }
         | CoordinatorError::NoUsableReplica { shard, .. }
         | CoordinatorError::WriteInDoubt { shard, .. } => public.with("shard", shard),
         CoordinatorError::TransactionConflict { container, document, winner, version }

@@ -141,6 +141,9 @@ pub enum CoordinatorError {
         /// The replicas asked, each with its answer.
         tried: String,
     },
+    /// The replica had accepted the read, and failed before the end of its result.
+    #[error("the read from shard {shard} was interrupted: {reason}")]
+    ReadInterrupted { shard: ShardId, reason: String },
     /// The read needs no leader, but every replica is unreachable or too far behind.
     #[error("no replica of shard {shard} can serve the read: {tried}")]
     NoUsableReplica { shard: ShardId, tried: String },
@@ -417,6 +420,7 @@ impl CoordinatorError {
             self,
             Self::NoQuorum { .. }
                 | Self::ShardUnavailable { .. }
+                | Self::ReadInterrupted { .. }
                 | Self::NoUsableReplica { .. }
                 | Self::WriteInDoubt { .. }
                 | Self::ClockUnavailable { .. }
@@ -463,9 +467,10 @@ impl CoordinatorError {
             Self::WriteIdReused => Code::WriteIdReused,
             Self::Forming { .. } => Code::Forming,
             Self::NoQuorum { .. } => Code::NoQuorum,
-            Self::ShardUnavailable { .. } | Self::WriteInDoubt { .. } | Self::NoUsableReplica { .. } => {
-                Code::ShardUnavailable
-            }
+            Self::ShardUnavailable { .. }
+            | Self::ReadInterrupted { .. }
+            | Self::WriteInDoubt { .. }
+            | Self::NoUsableReplica { .. } => Code::ShardUnavailable,
             Self::ClockUnavailable { .. } => Code::ClockUnavailable,
             Self::WrongEpoch { .. } | Self::ShardSplit { .. } | Self::SchemaChanged => Code::WrongEpoch,
             Self::Deadline { .. } => Code::DeadlineExceeded,
@@ -585,6 +590,9 @@ impl CoordinatorError {
             }
             Self::ShardUnavailable { shard, .. } | Self::WriteInDoubt { shard, .. } => {
                 return format!("phoenixmldb-cluster shards {shard}");
+            }
+            Self::ReadInterrupted { shard, .. } => {
+                return format!("retry the request; if it fails again, see: phoenixmldb-cluster shards {shard}");
             }
             Self::NoUsableReplica { shard, .. } => {
                 return format!(

@@ -101,7 +101,7 @@ impl TransportError {
             | Self::NoReplica
             | Self::Sealed { .. }
             | Self::Opening
-            | Self::Clock(_)) => CoordinatorError::ShardUnavailable { shard, tried: error.to_string() },
+            | Self::Clock(_)) => CoordinatorError::ReadInterrupted { shard, reason: error.to_string() },
         }
     }
 }

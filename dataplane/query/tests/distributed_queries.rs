@@ -341,7 +341,7 @@ async fn an_incomplete_result_is_an_error_in_every_plan() {
         for shard in 0..4 {
             let cut_off = Script { cut_off: Some(ShardId(shard)), ..Script::default() };
             let refused = ask(&Arc::new(cut_off), text).await.unwrap_err();
-            let named = matches!(&refused, CoordinatorError::ShardUnavailable { shard: at, .. } if at.0 == shard);
+            let named = matches!(&refused, CoordinatorError::ReadInterrupted { shard: at, .. } if at.0 == shard);
             assert!(named, "{text}: {refused}");
         }
     }

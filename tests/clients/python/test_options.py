@@ -68,6 +68,7 @@ def test_addresses_are_read_as_people_write_them(given: str | list[str], expecte
         ("localhost", {"api_key": "s3cret\nkey"}, "API key"),
         ("a", {"tls_ca": "/missing/ca.crt"}, "/missing/ca.crt"),
         ("a", {"timeout": 30_000}, "seconds"),
+        ("a", {"timeout": "5s"}, "timeout must be a number of seconds"),
         ("a", {"username": "anna"}, "unknown option 'username'"),
     ],
 )

@@ -148,7 +148,11 @@ def _system_ssl_context() -> ssl.SSLContext:
 
 
 def checked_timeout(name: str, seconds: float) -> float:
-    if not 0.001 <= seconds <= limits.TIMEOUT_MAX_S:
+    try:
+        is_in_range = 0.001 <= seconds <= limits.TIMEOUT_MAX_S
+    except TypeError:
+        raise TypeError(f"{name} must be a number of seconds, such as 5, not {seconds!r}") from None
+    if not is_in_range:
         raise ValueError(f"{name} must be between 0.001 and {limits.TIMEOUT_MAX_S:g} seconds, not {seconds}")
     return seconds
 

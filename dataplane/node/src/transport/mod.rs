@@ -26,7 +26,7 @@ use crate::limits::CUT_OFF_GRACE_MS;
 use crate::replicas::{Reader, Replicas};
 use crate::timestamps::Timestamps;
 use calls::Handlers;
-use futures::{FutureExt, StreamExt};
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use messages::Wire;
 use peers::{Peer, open_stream, with_limit};
 use phoenixmldb_proto::internal::{
@@ -146,6 +146,13 @@ impl NodeTransport {
         () = self.replicas.wait_silent(node) => Err(TransportError::Lost("no response to the read or to a ping".to_owned())),
         }
     }
+}
+
+/// The error of a result that has begun. That of a broken connection describes the library, and not the cluster.
+fn naming_node(error: TransportError, node: &NodeName) -> TransportError {
+    let TransportError::Lost(reason) = error else { return error };
+    tracing::debug!(%node, %reason, "a result was interrupted");
+    TransportError::Lost(format!("the connection to {node} was closed"))
 }
 
 #[phoenixmldb_types::boxed]
@@ -285,7 +292,11 @@ impl ShardTransport for NodeTransport {
         let limited = |(start, &shard): (FragmentStart, &ShardId)| {
             let transport = self.clone();
             let node = node.clone();
-            async move { transport.read_remote(&node, shard, read, limit, start).await }.boxed()
+            async move {
+                let parts = transport.read_remote(&node, shard, read, limit, start).await?;
+                Ok(parts.map_err(move |error| naming_node(error, &node.name)).boxed())
+            }
+            .boxed()
         };
         peer.fragments(start).into_iter().zip(shards).map(limited).collect()
     }

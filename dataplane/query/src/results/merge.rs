@@ -155,7 +155,7 @@ impl ResultSender {
 /// The error for a shard whose result ended without its last part. A connection can end without an error when the node
 /// at its other end stops, and an incomplete result must not look complete.
 pub(crate) fn cut_off(shard: ShardId) -> CoordinatorError {
-    CoordinatorError::ShardUnavailable { shard, tried: "the shard's result stream was interrupted".to_owned() }
+    CoordinatorError::ReadInterrupted { shard, reason: "its result ended prematurely".to_owned() }
 }
 
 /// The result of one shard.
