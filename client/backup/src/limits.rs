@@ -82,3 +82,6 @@ pub const ABANDONED_AFTER_MS: u64 = 24 * 3_600_000;
 
 /// For how long a node gets no task after it has failed or turned one away, in milliseconds: the others go first.
 pub const NODE_REST_MS: u64 = 1_000;
+
+/// Time without a leader of the control group that a backup or restore waits out, in milliseconds: a restart and a few elections.
+pub const CONTROL_LEADER_WAIT_MS: u64 = 10_000;

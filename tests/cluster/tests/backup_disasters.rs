@@ -116,7 +116,11 @@ impl Drill {
     async fn until_serving(&self) {
         until("every shard serves, and every loss is repaired", || async {
             self.client.query("count(collection('plain'))").await.is_ok()
-                && self.client.get_cluster().await.is_ok_and(|seen| seen.data_losses.iter().all(|loss| loss.repaired))
+                && self
+                    .client
+                    .get_cluster()
+                    .await
+                    .is_ok_and(|seen| seen.quorum && seen.data_losses.iter().all(|loss| loss.repaired))
         })
         .await;
     }

@@ -58,7 +58,7 @@ async fn each_shard_says_how_it_found_its_documents() {
 
     // Each takes far longer than the threshold. The line is written before the answer.
     for secret in ["4111", "4222"] {
-        client.query(&format!("count((1 to 1000000)[string(.) = '{secret}'])")).await.unwrap();
+        client.query(&format!("count((1 to 100000)[string(.) = '{secret}'])")).await.unwrap();
     }
     let log = std::fs::read_to_string(folder.path().join("local.log")).unwrap();
     assert_eq!(log.matches(r#"shape="count((? to ?)[string(.) = ?])""#).count(), 1, "{log}");

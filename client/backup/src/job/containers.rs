@@ -1,6 +1,7 @@
 //! Which containers there are now, for `backup` and `restore`: neither may miss one.
 
 use crate::job::{Cause, JobError, Observer, POLL, snapshot};
+use crate::limits::CONTROL_LEADER_WAIT_MS;
 use phoenixmldb_access::{Caller, Denied, Grant, Permission, Permissions, Rights};
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ContainerView};
 use phoenixmldb_client::documents::UpdateOptions;
@@ -12,7 +13,20 @@ use tokio::time::Instant;
 
 /// The cluster as a majority of its controllers has it now: a minority may not have heard of a container.
 pub(crate) async fn confirmed(client: &Client) -> Result<ClusterSnapshot, JobError> {
-    let cluster = snapshot(client).await?;
+    let begun = Instant::now();
+    let mut cluster = snapshot(client).await?;
+    // An old loss of the quorum is reported at once.
+    let may_be_electing = |cluster: &ClusterSnapshot| {
+        let waited_ms = cluster.leaderless_ms.max(begun.elapsed().as_millis() as u64);
+        cluster.formed
+            && !cluster.quorum
+            && waited_ms < CONTROL_LEADER_WAIT_MS
+            && begun.elapsed() + POLL < client.options().request_timeout
+    };
+    while may_be_electing(&cluster) {
+        tokio::time::sleep(POLL).await;
+        cluster = snapshot(client).await?;
+    }
     if cluster.quorum && cluster.formed {
         return Ok(cluster);
     }
