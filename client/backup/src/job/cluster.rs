@@ -13,10 +13,19 @@ pub const POLL: Duration = Duration::from_millis(100);
 /// starting node until the timeout.
 #[phoenixmldb_types::boxed]
 pub async fn snapshot(client: &Client) -> Result<ClusterSnapshot, ClientError> {
+    snapshot_after(client, |_| false).await
+}
+
+/// As [`snapshot`], and also waits until a passing state is over.
+pub(super) async fn snapshot_after(
+    client: &Client,
+    is_passing: impl Fn(&ClusterSnapshot) -> bool,
+) -> Result<ClusterSnapshot, ClientError> {
     let deadline = Instant::now() + client.options().request_timeout;
     loop {
         let view = client.get_confirmed_cluster().await;
-        if !view.as_ref().is_err_and(|error| error.code() == Some(Code::Forming)) || Instant::now() + POLL >= deadline {
+        let may_change = view.as_ref().map_or_else(|error| error.code() == Some(Code::Forming), &is_passing);
+        if !may_change || Instant::now() + POLL >= deadline {
             return as_snapshot(view);
         }
         tokio::time::sleep(POLL).await;

@@ -1,5 +1,6 @@
 //! Which containers there are now, for `backup` and `restore`: neither may miss one.
 
+use super::cluster::snapshot_after;
 use crate::job::{Cause, JobError, Observer, POLL, snapshot};
 use crate::limits::CONTROL_LEADER_WAIT_MS;
 use phoenixmldb_access::{Caller, Denied, Grant, Permission, Permissions, Rights};
@@ -9,24 +10,19 @@ use phoenixmldb_client::v1::{ContainerInfo, ContainerSettings};
 use phoenixmldb_client::{Client, TransactionOptions};
 use phoenixmldb_types::ContainerName;
 use phoenixmldb_types::units::period_text;
+use std::time::Duration;
 use tokio::time::Instant;
+
+/// An old loss of the quorum is no election, and is reported at once.
+fn may_be_electing(cluster: &ClusterSnapshot, waited: Duration) -> bool {
+    let leaderless = waited.max(Duration::from_millis(cluster.leaderless_ms));
+    cluster.formed && !cluster.quorum && leaderless < Duration::from_millis(CONTROL_LEADER_WAIT_MS)
+}
 
 /// The cluster as a majority of its controllers has it now: a minority may not have heard of a container.
 pub(crate) async fn confirmed(client: &Client) -> Result<ClusterSnapshot, JobError> {
     let begun = Instant::now();
-    let mut cluster = snapshot(client).await?;
-    // An old loss of the quorum is reported at once.
-    let may_be_electing = |cluster: &ClusterSnapshot| {
-        let waited_ms = cluster.leaderless_ms.max(begun.elapsed().as_millis() as u64);
-        cluster.formed
-            && !cluster.quorum
-            && waited_ms < CONTROL_LEADER_WAIT_MS
-            && begun.elapsed() + POLL < client.options().request_timeout
-    };
-    while may_be_electing(&cluster) {
-        tokio::time::sleep(POLL).await;
-        cluster = snapshot(client).await?;
-    }
+    let cluster = snapshot_after(client, |cluster| may_be_electing(cluster, begun.elapsed())).await?;
     if cluster.quorum && cluster.formed {
         return Ok(cluster);
     }

@@ -332,8 +332,9 @@ impl ShardTransport for NodeTransport {
                 .await
                 .map_err(|status| error_from_wire(&status))?
                 .into_inner();
-            let documents = stream.map(|document| {
-                let document = document.map_err(|status| error_from_wire(&status))?;
+            let name = node.name.clone();
+            let documents = stream.map(move |document| {
+                let document = document.map_err(|status| naming_node(error_from_wire(&status), &name))?;
                 (!document.end).then(|| Wire::from_wire((document.info, document.encoded))).transpose()
             });
             Ok(documents.boxed())

@@ -7,13 +7,14 @@
 //!
 //! The coordinator merges shards by document name, so it may leave one unread while it waits for another. The node
 //! therefore sends only [`SHARD_WINDOW_BYTES`] of a shard ahead of its reader, and the coordinator can always accept
-//! whatever arrives. Results that are complete when the call begins are short, and are sent at once.
+//! whatever arrives. A result that is complete when the call begins, and fits the window, needs no flow control.
 
 use super::fragment_wire::{part_from_wire, part_to_wire};
 use super::wire::{error_from_wire, error_to_wire, failure_from_wire, failure_to_wire};
 use crate::limits::{PART_OVERHEAD_BYTES, SHARD_WINDOW_BYTES};
 use futures::stream::{self, BoxStream};
-use futures::{FutureExt, Stream, StreamExt, future};
+use futures::future::BoxFuture;
+use futures::{FutureExt, Stream, StreamExt, TryFutureExt, TryStreamExt, future};
 use phoenixmldb_memory::Account;
 use phoenixmldb_proto::internal::fragments_request::Kind;
 use phoenixmldb_proto::internal::fragments_response::Event;
@@ -26,6 +27,8 @@ use std::collections::BTreeMap;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Status;
+
+type Part = Result<FragmentResponse, TransportError>;
 
 /// What a part takes of its shard's window.
 fn window_bytes(part: &FragmentResponse) -> u64 {
@@ -49,23 +52,28 @@ pub(crate) fn respond(
     let mut responses = stream::SelectAll::new();
     let mut complete = Vec::new();
     let mut numbers: Vec<u32> = Vec::new();
-    for (shard, mut start) in shards {
+    for (shard, start) in shards {
         numbers.push(shard);
-        match (&mut start).now_or_never() {
-            Some(Ok(parts)) if parts.size_hint().1 == Some(parts.size_hint().0) => {
-                complete.push((shard, parts));
-                continue;
+        let mut start = start.map_ok(|parts| parts.map_ok(part_to_wire).fuse());
+        let start = match (&mut start).now_or_never() {
+            Some(Ok(mut parts)) => {
+                let ready = ready_parts(&mut parts);
+                if ready.last().is_some_and(is_last) {
+                    complete.push((shard, ready));
+                    continue;
+                }
+                future::ok(stream::iter(ready).chain(parts).boxed()).boxed()
             }
-            Some(started) => start = future::ready(started).boxed(),
-            None => {}
-        }
+            Some(Err(error)) => future::err(error).boxed(),
+            None => start.map_ok(StreamExt::boxed).boxed(),
+        };
         let (consumed, window) = watch::channel(0);
         let (events, cancel) = stream::abortable(events(start, window));
         controls.insert(shard, (consumed, cancel));
         responses.push(events.map(move |event| FragmentsResponse { shard, event: Some(event) }));
     }
     let complete = stream::iter(complete).flat_map(|(shard, parts)| {
-        let parts = parts.map(|part| part.map(part_to_wire).map_or_else(failure, Event::Part));
+        let parts = stream::iter(parts).map(|part| part.map_or_else(failure, Event::Part));
         enclosed(parts).map(move |event| FragmentsResponse { shard, event: Some(event) })
     });
     let canceled = async move { account.canceled().await }.shared();
@@ -88,15 +96,35 @@ pub(crate) fn respond(
     complete.chain(responses).take_until(canceled).chain(failures.flatten_stream()).take_until(control).boxed()
 }
 
+fn is_last(part: &Part) -> bool {
+    part.as_ref().ok().is_none_or(|part| part.summary.is_some())
+}
+
+/// Takes the parts that are there already, up to the size of the window.
+fn ready_parts(parts: &mut (impl Stream<Item = Part> + Unpin)) -> Vec<Part> {
+    let (mut ready, mut bytes) = (Vec::new(), 0);
+    while bytes < SHARD_WINDOW_BYTES
+        && !ready.last().is_some_and(is_last)
+        && let Some(Some(part)) = parts.next().now_or_never()
+    {
+        bytes += part.as_ref().map_or(0, window_bytes);
+        ready.push(part);
+    }
+    ready
+}
+
 fn enclosed(parts: impl Stream<Item = Event>) -> impl Stream<Item = Event> {
     stream::iter([Event::Started(true)]).chain(parts).chain(stream::iter([Event::Ended(true)]))
 }
 
-fn events(start: FragmentStart, consumed: watch::Receiver<u64>) -> BoxStream<'static, Event> {
-    let parts = move |parts: FragmentStream| {
+fn events(
+    start: BoxFuture<'static, Result<BoxStream<'static, Part>, TransportError>>,
+    consumed: watch::Receiver<u64>,
+) -> BoxStream<'static, Event> {
+    let parts = move |parts: BoxStream<'static, Part>| {
         stream::unfold((parts, consumed, 0), move |(mut parts, mut consumed, sent)| async move {
             consumed.wait_for(|consumed| sent < consumed.saturating_add(SHARD_WINDOW_BYTES)).await.map(drop).ok()?;
-            Some(match parts.next().await?.map(part_to_wire) {
+            Some(match parts.next().await? {
                 // Nothing follows the summary, so the end can share its packet.
                 Ok(part) if part.summary.is_some() => (Event::Part(part), (stream::empty().boxed(), consumed, 0)),
                 Ok(part) => {
@@ -204,7 +232,6 @@ impl Drop for ShardReceiver {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures::TryStreamExt;
     use phoenixmldb_protocol::transport::{FragmentPart, FragmentSummary};
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU64, Ordering};
@@ -232,7 +259,7 @@ mod tests {
             Ok(part())
         });
         let last = FragmentPart { summary: Some(FragmentSummary::default()), ..FragmentPart::default() };
-        let long = stream::iter(std::iter::repeat_n(part(), 500).chain([last]).map(Ok).filter(|_| true));
+        let long = stream::iter(std::iter::repeat_n(part(), 500).chain([last]).map(Ok));
         let refused = future::err(TransportError::NotLeader { leader: None });
         let node = vec![
             future::pending().boxed(),
@@ -250,6 +277,17 @@ mod tests {
         assert!(produced.load(Ordering::Relaxed) <= SHARD_WINDOW_BYTES / PART_BYTES + 1);
         drop(unread);
         assert_eq!(is_dropped.recv().await, None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_complete_result_is_sent_only_as_far_as_the_window() {
+        let last = FragmentPart { summary: Some(FragmentSummary::default()), ..FragmentPart::default() };
+        let complete = stream::iter(std::iter::repeat_n(part(), 100).chain([last]).map(Ok));
+        let shards = [(0, future::ok(complete.boxed()).boxed())].into_iter();
+        let sent = respond(shards, stream::pending(), Account::default())
+            .take_until(tokio::time::sleep(std::time::Duration::from_secs(1)))
+            .filter(|response| future::ready(matches!(response.event, Some(Event::Part(_)))));
+        assert_eq!(sent.count().await as u64, SHARD_WINDOW_BYTES.div_ceil(window_bytes(&part_to_wire(part()))));
     }
 
     #[tokio::test]

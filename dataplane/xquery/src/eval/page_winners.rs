@@ -9,8 +9,10 @@
 
 use super::Evaluator;
 use super::context::Env;
+use crate::compile::dependencies;
 use crate::compile::operators::Scan;
 use crate::compile::plan::{Clause, Op, Plan, Slot, Step, StepTest};
+
 use crate::shards::{RankedTuple, TopNode};
 use hashbrown::HashMap;
 use phoenixmldb_xdm::axes::Axis;
@@ -29,8 +31,8 @@ pub(super) struct TuplePerDocument<'p> {
 /// What follows the `for` clause.
 struct Rest<'p> {
     slot: Slot,
-    /// The clauses that the shards have evaluated. Only their variables are still needed.
-    ranked: &'p [Clause],
+    /// Of the clauses that the shards have evaluated, those whose variables are still needed.
+    bindings: Vec<&'p Clause>,
     after: &'p [Clause],
     result: &'p Plan,
 }
@@ -56,6 +58,30 @@ fn selected_node(mut plan: &Plan, documents: Slot) -> Option<TopNode> {
     }
 }
 
+/// The `let` clauses among `ranked` on which the clauses `after` them and the result depend.
+fn needed_bindings<'p>(ranked: &'p [Clause], after: &[Clause], result: &Plan) -> Vec<&'p Clause> {
+    let mut bindings = Vec::from_iter(ranked.iter().filter(|clause| matches!(clause, Clause::Let { .. })));
+    if bindings.is_empty() {
+        return bindings;
+    }
+    let operands = after.iter().filter_map(|clause| match clause {
+        Clause::Let { value: operand, .. } | Clause::Where(operand) => Some(operand),
+        _ => None,
+    });
+    let mut needed = BTreeSet::from_iter(operands.chain([result]).flat_map(|plan| dependencies(plan).free));
+    bindings.reverse();
+    bindings.retain(|clause| {
+        let Clause::Let { slot, value, .. } = clause else { return false };
+        let is_needed = needed.contains(slot);
+        if is_needed {
+            needed.extend(dependencies(value).free);
+        }
+        is_needed
+    });
+    bindings.reverse();
+    bindings
+}
+
 impl<'p> TuplePerDocument<'p> {
     pub(super) fn of(scan: &'p Scan) -> Option<Self> {
         let Op::Flwor(clauses, result) = &scan.body.op else {
@@ -74,7 +100,8 @@ impl<'p> TuplePerDocument<'p> {
             return None;
         }
         let is_node = after.is_empty() && matches!(result.op, Op::Local(returned) if returned == *slot);
-        Some(Self { node, rest: (!is_node).then_some(Rest { slot: *slot, ranked, after, result }) })
+        let rest = || Rest { slot: *slot, bindings: needed_bindings(ranked, after, result), after, result };
+        Some(Self { node, rest: (!is_node).then(rest) })
     }
 
     pub(super) const fn returns_node(&self) -> bool {
@@ -101,7 +128,7 @@ impl Evaluator {
         env: &mut Env,
     ) -> Result<Sequence> {
         self.charge(nodes.len())?;
-        let Some(Rest { slot, ranked, after, result }) = body.rest else {
+        let Some(Rest { slot, ref bindings, after, result }) = body.rest else {
             self.hold(size::places(nodes.len()))?;
             return Ok(nodes.into_iter().map(Item::Node).collect());
         };
@@ -111,9 +138,9 @@ impl Evaluator {
         let kept = std::mem::replace(&mut self.kept_bytes, u64::MAX);
         let done = nodes.into_iter().map(Item::Node).try_for_each(|node| {
             env.slots[slot] = Sequence::One(node.clone());
-            let mut bindings = ranked.iter().filter(|clause| matches!(clause, Clause::Let { .. }));
             bindings
-                .try_for_each(|binding| self.clauses(from_ref(binding), &mut [0], env, &mut |_, _| Ok(true)).map(drop))
+                .iter()
+                .try_for_each(|&binding| self.clauses(from_ref(binding), &mut [0], env, &mut |_, _| Ok(true)).map(drop))
                 .map_err(|error| error.about(&node))?;
             let finished = self.clauses(after, &mut counts, env, &mut |this, env| {
                 let found = this.eval(result, env)?;

@@ -128,52 +128,48 @@ impl Evaluator {
         })
     }
 
-    /// A bound of a page. `None`: it is not a number, and the query will find out what that means.
-    fn page_bound(&mut self, bound: &Plan, env: &mut Env) -> Result<Option<f64>> {
-        let number = match self.speculate(bound, env)?.and_then(|value| value.single()) {
-            Some(Item::Atomic(Atomic::Untyped(text) | Atomic::JsonNumber(text))) => parse_double(&text),
-            Some(Item::Atomic(value)) if value.type_of().is_numeric() => value.to_double(),
+    /// A bound of a page, and whether it is an integer that stays exact in sums of doubles. `None`: it is not a number, and the query
+    /// will find out what that means.
+    fn page_bound(&mut self, bound: &Plan, env: &mut Env) -> Result<Option<(f64, bool)>> {
+        let Some(Item::Atomic(value)) = self.speculate(bound, env)?.and_then(|value| value.single()) else {
+            return Ok(None);
+        };
+        let number = match &value {
+            Atomic::Untyped(text) | Atomic::JsonNumber(text) => parse_double(text),
+            value if value.type_of().is_numeric() => value.to_double(),
             _ => None,
         };
-        Ok(number.filter(|number| number.is_finite()))
+        let is_exact = |number: f64| matches!(value, Atomic::Integer(..)) && number.abs() <= f64::from(i32::MAX);
+        Ok(number.filter(|number| number.is_finite()).map(|number| (number, is_exact(number))))
     }
 
-    fn has_integer_bounds(&mut self, page: &Page, env: &mut Env) -> Result<bool> {
-        let (Last::Position(last) | Last::Length(last)) = &page.last;
-        for bound in page.first.iter().chain([last]) {
-            let value = self.speculate(bound, env)?.and_then(|value| value.single());
-            // Positions are computed as doubles.
-            if !matches!(value, Some(Item::Atomic(Atomic::Integer(number, _))) if number.to_i64().is_some_and(|number| i32::try_from(number).is_ok()))
-            {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
-    /// Bounds are rounded outwards, because `fn:subsequence` rounds and comparisons with `position()` do not.
-    pub(crate) fn page_positions(&mut self, page: &Page, env: &mut Env) -> Result<Option<Positions>> {
+    /// Bounds are rounded outwards, because `fn:subsequence` rounds and comparisons with `position()` do not. Also returns whether
+    /// both were integers.
+    fn page_positions(&mut self, page: &Page, env: &mut Env) -> Result<Option<(Positions, bool)>> {
         let first = match &page.first {
             Some(first) => self.page_bound(first, env)?,
-            None => Some(1.0),
+            None => Some((1.0, true)),
         };
         let (Last::Position(bound) | Last::Length(bound)) = &page.last;
-        let (Some(first), Some(bound)) = (first, self.page_bound(bound, env)?) else { return Ok(None) };
+        let Some(((first, is_first_exact), (bound, is_last_exact))) = first.zip(self.page_bound(bound, env)?) else {
+            return Ok(None);
+        };
         let last = match page.last {
             Last::Position(_) => bound.ceil(),
             Last::Length(_) => first.ceil() + bound.ceil() - 1.0,
         };
         // These casts saturate.
-        Ok(Some((first.floor() - 1.0) as u64..last as u64))
+        Ok(Some(((first.floor() - 1.0) as u64..last as u64, is_first_exact && is_last_exact)))
     }
 
     /// A sequence that has the right items at the positions of the page.
     pub(super) fn page(&mut self, scan: &Scan, page: &Page, env: &mut Env) -> Result<Sequence> {
-        let positions = self.page_positions(page, env)?;
+        let (positions, is_exact) = self.page_positions(page, env)?.unzip();
+        let is_result = page.is_result && is_exact == Some(true);
         if let (Some(positions), Some(remote)) = (&positions, &page.remote) {
             // The first matches of a condition arrive with one request instead of two.
             let is_lookup = page.order.is_empty() && positions.start == 0 && scan.access.has_condition;
-            if !is_lookup && let Some(items) = self.ranked_page(scan, page, remote, positions, env)? {
+            if !is_lookup && let Some(items) = self.ranked_page(scan, page, remote, positions, is_result, env)? {
                 return Ok(items);
             }
         }
@@ -238,6 +234,7 @@ impl Evaluator {
         page: &Page,
         remote: &Remote,
         positions: &Positions,
+        is_result: bool,
         env: &mut Env,
     ) -> Result<Option<Sequence>> {
         let request = self.pushed_request(&scan.access, remote, env)?;
@@ -280,8 +277,7 @@ impl Evaluator {
             if position > positions.start { inside.push(tuple) } else { before.push(tuple) }
         }
         let body = TuplePerDocument::of(scan);
-        if let Some(body) = body.as_ref().filter(|body| page.is_result && body.returns_node())
-            && self.has_integer_bounds(page, env)?
+        if let Some(body) = body.as_ref().filter(|body| is_result && body.returns_node())
             && shards.deliver_page(&request, &inside, body.node)?
         {
             return Ok(Some(Sequence::Empty));
