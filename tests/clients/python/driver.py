@@ -36,6 +36,10 @@ def read_options(request: Message) -> phoenixmldb.ReadOptions:
     return {"consistency": "strong"} if request.get("strong") else {}
 
 
+def query_options(request: Message) -> Message:
+    return {**read_options(request), "container": request.get("container"), "shard_key": request.get("shardKey")}
+
+
 def isolation(request: Message) -> Message:
     return {"isolation": "snapshot"} if request.get("snapshot") else {}
 
@@ -75,13 +79,13 @@ class BlockingDriver:
             case {"op": "delete", "container": container, "name": name}:
                 self.client.container(container).delete(name)
             case {"op": "query", "query": query}:
-                result = self.client.query(query, **read_options(request))
+                result = self.client.query(query, **query_options(request))
                 return {"items": result.texts(), "stale": is_stale(result.summary)}
             case {"op": "csv", "query": query}:
                 self.client.query_csv(query)
             case {"op": "stream", "query": query}:
-                with self.client.stream(query):
-                    pass
+                with self.client.stream(query) as items:
+                    list(items)
             case {"op": "exists", "container": container, "name": name}:
                 self.client.container(container).exists(name)
             case {"op": "open", "container": container, "name": name}:
@@ -100,6 +104,11 @@ class BlockingDriver:
             case {"op": "patch", "container": container, "name": name, "content": content}:
                 patched = self.client.container(container).patch(name, content, if_version=if_version(request))
                 return {"version": str(patched.version)}
+            case {"op": "transaction", "steps": steps, "form": "manual"}:
+                with self.client.transaction() as transaction:
+                    self.run_steps(transaction, steps)
+            case {"op": "transaction", "steps": steps, "form": "other callback"}:
+                self.client.run_transaction(lambda transaction: self.run_steps(transaction, steps))
             case {"op": "transaction", "steps": steps}:
                 self.client.run_transaction(
                     lambda transaction: self.run_steps(transaction, steps), **isolation(request)
@@ -143,13 +152,14 @@ class AsyncioDriver:
             case {"op": "delete", "container": container, "name": name}:
                 await self.client.container(container).delete(name)
             case {"op": "query", "query": query}:
-                result = await self.client.query(query, **read_options(request))
+                result = await self.client.query(query, **query_options(request))
                 return {"items": result.texts(), "stale": is_stale(result.summary)}
             case {"op": "csv", "query": query}:
                 await self.client.query_csv(query)
             case {"op": "stream", "query": query}:
-                async with self.client.stream(query):
-                    pass
+                async with self.client.stream(query) as items:
+                    async for _ in items:
+                        pass
             case {"op": "exists", "container": container, "name": name}:
                 await self.client.container(container).exists(name)
             case {"op": "open", "container": container, "name": name}:
@@ -168,6 +178,11 @@ class AsyncioDriver:
             case {"op": "patch", "container": container, "name": name, "content": content}:
                 patched = await self.client.container(container).patch(name, content, if_version=if_version(request))
                 return {"version": str(patched.version)}
+            case {"op": "transaction", "steps": steps, "form": "manual"}:
+                async with self.client.transaction() as transaction:
+                    await self.run_steps(transaction, steps)
+            case {"op": "transaction", "steps": steps, "form": "other callback"}:
+                await self.client.run_transaction(lambda transaction: self.run_steps(transaction, steps))
             case {"op": "transaction", "steps": steps}:
                 await self.client.run_transaction(
                     lambda transaction: self.run_steps(transaction, steps), **isolation(request)

@@ -10,6 +10,7 @@ from harness import Cluster, Driver, LossyProxy, ScriptedNodes, wait_until
 
 DOCUMENT = {"container": "c", "name": "a"}
 HASH_MAX = 2**64 - 1
+TWO_SHARDS_AT_NODE_1 = [(0, 0, 1), (1, HASH_MAX, 1)]
 
 # The hashes of the container "c" and `name_for(length)`, from the PyPI package xxhash. They cover each branch of XXH3.
 HASHES = {
@@ -47,9 +48,8 @@ def name_for(length: int) -> str:
 
 @pytest.fixture
 def nodes() -> Iterator[ScriptedNodes]:
-    """Node 1 leads the only shard."""
     with ScriptedNodes({}) as nodes:
-        nodes.shards = [(0, HASH_MAX, 1)]
+        nodes.shards = TWO_SHARDS_AT_NODE_1
         yield nodes
 
 
@@ -72,7 +72,7 @@ def wait_for_callees(driver: Driver, nodes: ScriptedNodes, expected: set[int]) -
 
 
 @pytest.mark.parametrize("discovery", [True, False])
-def test_only_requests_for_one_document_go_to_the_leader(driver: Driver, nodes: ScriptedNodes, discovery: bool) -> None:
+def test_requests_for_one_document_go_to_the_leader(driver: Driver, nodes: ScriptedNodes, discovery: bool) -> None:
     connect(driver, nodes, discovery=discovery)
     for op in ("get", "put", "patch", "delete"):
         assert callees(driver, nodes, op, content="{}") == {1}, op

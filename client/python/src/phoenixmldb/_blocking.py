@@ -12,6 +12,7 @@ from ._changes import AsyncChangeFeed, WatchOptions
 from ._client import AsyncClient
 from ._container import AsyncContainer
 from ._documents import AsyncDocumentReader, ReadOptions
+from ._homes import callback_kind
 from ._options import ClientOptions
 from ._queries import AsyncResultStream, QueryOptions, Variables
 from ._rules import ContainerRules
@@ -352,4 +353,4 @@ class Client(_Wrapper[AsyncClient]):
         async def call(transaction: AsyncTransaction) -> T:
             return work(Transaction(transaction))
 
-        return run_blocking(self._inner.run_transaction(call, max_retries=max_retries, **options))
+        return run_blocking(self._inner._run_transaction(call, callback_kind(work), max_retries, options))

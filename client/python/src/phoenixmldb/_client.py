@@ -14,6 +14,7 @@ from ._connection import Connection
 from ._container import AsyncContainer
 from ._documents import container_path
 from ._history import period_ms
+from ._homes import MANUAL_TRANSACTION, callback_kind, query_kind
 from ._http import Request, Transport
 from ._options import ClientOptions, Settings
 from ._queries import (
@@ -255,8 +256,11 @@ class AsyncClient:
             return result
         # The transaction must outlive its query.
         timeout_s = min(2 * (options.get("timeout") or self._connection.settings.timeout_s), limits.TIMEOUT_MAX_S)
-        return await self.run_transaction(
-            lambda transaction: transaction.update(query, variables, **options), isolation=isolation, timeout=timeout_s
+        return await self._run_transaction(
+            lambda transaction: transaction.update(query, variables, **options),
+            query_kind(query, options.get("container"), options.get("shard_key")),
+            limits.CONFLICT_RETRIES_DEFAULT,
+            {"isolation": isolation, "timeout": timeout_s},
         )
 
     async def copy_document(
@@ -358,7 +362,7 @@ class AsyncClient:
 
     def transaction(self, **options: Unpack[TransactionOptions]) -> AsyncTransaction:
         """Returns a context manager that commits at the end of its block, or rolls back if the block raises."""
-        return AsyncTransaction(self._connection, options)
+        return AsyncTransaction(self._connection, options, MANUAL_TRANSACTION)
 
     async def run_transaction(
         self,
@@ -372,12 +376,17 @@ class AsyncClient:
         After a conflict (up to ``max_retries`` times) or the loss of a node, ``work`` runs again in a new transaction,
         so it must have no other side effects. A retry waits for its turn at the contended documents.
         """
+        return await self._run_transaction(work, callback_kind(work), max_retries, options)
+
+    async def _run_transaction(
+        self, work: Callable[[AsyncTransaction], Awaitable[T]], kind: int, max_retries: int, options: TransactionOptions
+    ) -> T:
         retries = TransactionRetries(max_retries, self._connection.settings.max_retries)
         conflicted: AsyncTransaction | None = None
         while True:
             # Beginning has retries of its own, so its failure is final.
             has_begun = False
-            transaction = self.transaction(**options)
+            transaction = AsyncTransaction(self._connection, options, kind)
             if max_retries > 0:
                 transaction._announce_retries(conflicted)
             try:

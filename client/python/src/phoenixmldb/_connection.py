@@ -49,7 +49,8 @@ class Connection:
         self.settings = settings
         self._new_transport = new_transport
         self._ssl_context = settings.ssl_context()
-        self._credentials = {"Authorization": settings.authorization} if settings.authorization else {}
+        credentials = {"Authorization": settings.authorization} if settings.authorization else {}
+        self._own_headers = _ANONYMOUS_HEADERS | credentials
         self._is_proxied = settings.has_url
         self._last_state = self._new_state()
 
@@ -109,11 +110,18 @@ class Connection:
             attempt_s=request.attempt_s,
         )
         is_numbered = request.effect not in (Effect.READ, Effect.COMMIT)
-        deadline = time.monotonic() + timeout_s
-        leader = None
+        now = time.monotonic()
+        deadline = now + timeout_s
+        leader = homes = home = None
         # A transaction stays on its node, and any replica serves a stale read.
-        if request.document and not in_transaction and request.parameters.get("consistency") != "stale":
-            preferred = leader = state.nodes.route(*request.document, time.monotonic())
+        if not in_transaction and request.parameters.get("consistency") != "stale":
+            if request.kind is not None:
+                homes = state.nodes.homes
+                home = homes.get(request.kind)
+            if preferred is None and (request.document or homes is not None):
+                preferred = leader = state.nodes.route(request.document if home is None else int(home), now)
+        # The home selects the shard that records the write ID. Attempts with different ones could all commit.
+        id_suffix = f".{home}" if home is not None and request.effect is Effect.AUTOCOMMIT else ""
 
         with (session or state.session).write() if is_numbered else contextlib.nullcontext() as write_id:
             while True:
@@ -125,8 +133,8 @@ class Connection:
                     is_suspect = retries.suspects(str(node))
                     headers = self._headers(await self._check(choice, is_suspect, deadline, connect_timeout_s))
                     if write_id:
-                        headers["Phoenixml-Write-Id"] = write_id()
-                    exchange = Exchange(node, request, headers, deadline, connect_timeout_s)
+                        headers["Phoenixml-Write-Id"] = write_id() + id_suffix
+                    exchange = Exchange(node, request, headers, deadline, connect_timeout_s, homes)
                     return await self._attempt(state, exchange, receive, timeout_s if keeps_response else None)
                 except ConnectionFailure as failure:
                     if not isinstance(failure, ForeignNode):
@@ -158,6 +166,7 @@ class Connection:
                 await state.transport.sleep(retries.delay_after(attempt))
                 if retries.stale_node and request.parameters["consistency"] != "stale":
                     request = request.with_parameters(consistency="stale")
+                    homes = None
                     preferred = next((it for it in state.nodes.addresses() if str(it) == retries.stale_node), None)
 
     async def try_once(self, node: Address, request: Request) -> None:
@@ -168,7 +177,7 @@ class Connection:
                 await self._fetch(node, request, headers, time.monotonic() + limits.BEST_EFFORT_TIMEOUT_S)
 
     def _headers(self, incarnation: str) -> dict[str, str]:
-        return _ANONYMOUS_HEADERS | self._credentials | ({_CLUSTER_HEADER: incarnation} if incarnation else {})
+        return {**self._own_headers, _CLUSTER_HEADER: incarnation} if incarnation else self._own_headers.copy()
 
     async def _attempt(
         self,

@@ -15,12 +15,18 @@ from urllib.parse import quote
 
 from . import _limits as limits
 from ._content import Upload
+from ._homes import Homes
 from ._options import Address
 from ._retry import ConnectionFailure, Effect, ResponseTimeout
 from ._wire import CLOSED, Channel, Pool, encode_head
 from .errors import PhoenixmlError
 
 T = TypeVar("T")
+
+
+def _escape(value: str) -> str:
+    """Most values are plain words, for which `quote` is needlessly slow."""
+    return value if value.isascii() and value.isalnum() else quote(value, safe="")
 
 
 class Request(NamedTuple):
@@ -45,13 +51,15 @@ class Request(NamedTuple):
     """The time that an attempt may need. No later one is begun, unless the write may already have been applied."""
     lists_rejections: bool = False
     """A problem document may have any length, and one with status 422 is received like a success."""
+    kind: int | None = None
+    """For a query, an update or the start of a transaction: the key under which its home is remembered."""
 
     def with_parameters(self, **parameters: object) -> "Request":
         return self._replace(parameters={**self.parameters, **parameters})
 
     def target(self) -> str:
         given = [
-            f"{name}={'true' if value is True else quote(str(value), safe='')}"
+            f"{name}={'true' if value is True else _escape(str(value))}"
             for name, value in self.parameters.items()
             if value is not None and value is not False
         ]
@@ -68,6 +76,8 @@ class Exchange:
     deadline: float
     """The monotonic time by which the response must have been read."""
     connect_timeout_s: float
+    homes: Homes | None = None
+    """Learns the home of the request's kind, unless the attempt is a stale read or part of a transaction."""
 
     @property
     def remaining_s(self) -> float:
@@ -111,6 +121,12 @@ class Response:
     def outlive_call(self, idle_timeout_s: float) -> None:
         """Replaces the deadline with a limit on each pause, for a body that the application reads at its own pace."""
         self._idle_timeout_s = idle_timeout_s
+
+    def learn_home(self, members: Mapping[str, Any]) -> None:
+        """Takes the summary of a query, or the outcome of the transaction that this response has begun."""
+        exchange = self._exchange
+        if exchange.homes is not None and (kind := exchange.request.kind) is not None:
+            exchange.homes.learn(kind, members.get("home"))
 
     async def read_chunk(self) -> bytes:
         """Returns the next part of the body, or nothing at its end."""

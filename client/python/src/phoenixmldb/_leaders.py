@@ -2,6 +2,7 @@
 
 import bisect
 import dataclasses
+import functools
 from collections.abc import Mapping
 from typing import Any, Self
 
@@ -23,6 +24,8 @@ class Leaders:
     original_names: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The names by which the documents of renamed and co-located containers are hashed."""
     compact_containers: frozenset[str] = frozenset()
+    has_one_shard: bool = False
+    """Describes the topology, whereas `shards` lacks those without a known leader."""
 
     @classmethod
     def parse(cls, topology: Mapping[str, Any]) -> Self:
@@ -39,13 +42,21 @@ class Leaders:
             compact_containers = frozenset(topology["compactContainers"])
         except (AttributeError, KeyError, OverflowError, TypeError, ValueError):
             return cls()
-        return cls(tuple(sorted(shards)), original_names, compact_containers)
+        return cls(tuple(sorted(shards)), original_names, compact_containers, len(topology["shards"]) == 1)
 
-    def of(self, container: str, name: str) -> str | None:
-        """Returns the address of the leader of a document's shard, if it is known."""
-        hash_of = compact_hash if container in self.compact_containers else document_hash
-        hashed = hash_of(self.original_names.get(container, container), name)
-        index = bisect.bisect_right(self.shards, hashed, key=lambda shard: shard.hash_first) - 1
+    @functools.cached_property
+    def _first_hashes(self) -> list[int]:
+        return [shard.hash_first for shard in self.shards]
+
+    def of(self, target: tuple[str, str] | int) -> str | None:
+        """Returns the address of the leader of a hash, or of a container's document, if it is known."""
+        if isinstance(target, int):
+            hashed = target
+        else:
+            container, name = target
+            hash_of = compact_hash if container in self.compact_containers else document_hash
+            hashed = hash_of(self.original_names.get(container, container), name)
+        index = bisect.bisect_right(self._first_hashes, hashed) - 1
         return self.shards[index].leader if index >= 0 and hashed <= self.shards[index].hash_last else None
 
     def without(self, address: str) -> Self:

@@ -30,6 +30,9 @@ DISCOVERY_DELAY_MAX_S = 10.0
 LEADER_REFRESH_REQUESTS = 100
 LEADER_REFRESH_S = 2.0
 
+# Covers an application's frequent requests in less than 200 KiB. An evicted one costs one hop.
+HOMES_MAX = 1024
+
 # Verifying an address may queue behind other requests, but must leave time to try another node.
 VERIFICATION_TIMEOUT_S = 5.0
 

@@ -8,12 +8,15 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from . import _limits as limits
+from ._homes import Homes
 from ._leaders import Leaders
 from ._options import Address
 
 
 @dataclass
 class _Health:
+    name: str
+    """The address in the form that the leaders use."""
     is_confirmed: bool
     """The node was configured or has answered. A discovered address may not be reachable from here."""
     is_trusted: bool
@@ -22,6 +25,8 @@ class _Health:
     failed_at: float = -math.inf
 
     def is_resting(self, now: float) -> bool:
+        if self.failed_at == -math.inf:
+            return False
         doublings = 0 if self.is_confirmed else min(max(self.failures - 1, 0), limits.REST_DOUBLINGS_MAX)
         return now - self.failed_at < limits.REST_S * (1 << doublings)
 
@@ -44,10 +49,11 @@ class Nodes:
 
     def _start_over(self, incarnation: str) -> None:
         self.incarnation = incarnation
-        self._nodes = {address: _Health(is_confirmed=True, is_trusted=True) for address in self._seeds}
+        self._nodes = {address: _Health(str(address), is_confirmed=True, is_trusted=True) for address in self._seeds}
         self._is_outdated = True
         self._discover_at = -math.inf
         self._discovery_delay_s = limits.RETRY_DELAY_S
+        self.homes = Homes()
         self._leaders = Leaders()
         self._leaders_learned_at = -math.inf
         self._routed_requests = 0
@@ -58,16 +64,15 @@ class Nodes:
 
     def add(self, address: Address) -> None:
         with self._lock:
-            self._nodes.setdefault(address, _Health(is_confirmed=False, is_trusted=False))
+            self._nodes.setdefault(address, _Health(str(address), is_confirmed=False, is_trusted=False))
 
     def pick(self, preferred: Address | None, tried: Collection[str], avoided: Collection[str], now: float) -> Choice:
         """Chooses the preferred node if it is healthy, or else the next healthy one: untried first, avoided last."""
         with self._lock:
-            healthy = [address for address, health in self._nodes.items() if not health.is_resting(now)]
-            if preferred is not None and preferred in healthy:
+            if preferred in self._nodes and not self._nodes[preferred].is_resting(now):
                 node = preferred
-            elif healthy:
-                untried = [address for address in healthy if str(address) not in tried]
+            elif healthy := [address for address, health in self._nodes.items() if not health.is_resting(now)]:
+                untried = [address for address in healthy if str(address) not in tried] if tried else healthy
                 candidates = untried or [address for address in healthy if str(address) not in avoided] or healthy
                 self._turn += 1
                 node = candidates[self._turn % len(candidates)]
@@ -81,8 +86,13 @@ class Nodes:
         with self._lock:
             return any(str(node) not in tried and not health.is_resting(now) for node, health in self._nodes.items())
 
-    def route(self, container: str, name: str, now: float) -> Address | None:
-        """Returns the leader of a document's shard, if it is in the pool and has not failed since it last answered."""
+    def route(self, target: tuple[str, str] | int | None, now: float) -> Address | None:
+        """Returns the leader of a document or hash, if it is in the pool and has not failed since it last answered.
+
+        A request without a target has a leader only if there is just one shard.
+        """
+        if target is None and not self._leaders.has_one_shard:
+            return None
         with self._lock:
             if len(self._nodes) == 1:
                 return None
@@ -90,9 +100,9 @@ class Nodes:
             self._routed_requests += 1
             if self._routed_requests >= limits.LEADER_REFRESH_REQUESTS:
                 self._is_outdated |= now - self._leaders_learned_at >= limits.LEADER_REFRESH_S
-            leader = self._leaders.of(container, name)
+            leader = self._leaders.of(0 if target is None else target)
             for address, health in self._nodes.items():
-                if str(address) == leader and health.is_confirmed and health.is_trusted and not health.failures:
+                if health.name == leader and health.is_confirmed and health.is_trusted and not health.failures:
                     return address
             return None
 
@@ -139,6 +149,9 @@ class Nodes:
 
     def claim_discovery(self, now: float) -> bool:
         """Returns True at the start, after a node has failed and when the leaders are old, until `discovered`."""
+        # Every call asks, so the usual answer takes no lock.
+        if not self._is_outdated:
+            return False
         with self._lock:
             if not (self._needs_topology and self._is_outdated) or now < self._discover_at:
                 return False

@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from typing import TYPE_CHECKING, Any, Self, TypeAlias, TypedDict
 
 from . import _limits as limits
+from ._homes import query_kind
 from ._http import Request, Response, json_object
 from ._options import checked_timeout
 from ._result import Result
@@ -103,6 +104,7 @@ def query_request(
         timeout_s=None if timeout_s is None else checked_timeout("timeout", timeout_s),
         advise=functools.partial(_advise_tuple, variables or {}),
         default_consistency="auto" if may_fall_back else "strong" if route == "query" else None,
+        kind=None if route == "explain" else query_kind(query, options.get("container"), options.get("shard_key")),
     )
 
 
@@ -124,6 +126,7 @@ async def receive_result(response: Response) -> Result:
         raise from_problem(members["error"])
     if "summary" not in members:
         raise ConnectionFailure("the result ended without its summary")
+    response.learn_home(members["summary"])
     return Result([parse_item(item) for item in members["items"]], parse_summary(members["summary"]))
 
 
@@ -172,6 +175,8 @@ class ResultLines:
     async def take(self) -> dict[str, Any]:
         line = await self.peek()
         self._lines.popleft()
+        if "summary" in line:
+            self.response.learn_home(line["summary"])
         return line
 
 

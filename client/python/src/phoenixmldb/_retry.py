@@ -183,7 +183,7 @@ class Attempt:
     can_resend: bool = True
     """False once a stream that cannot be rewound has been read."""
     is_misrouted: bool = False
-    """The node was chosen as the leader of the document's shard, and has turned the request away."""
+    """The node was chosen as the leader of the request's data, and has turned the request away."""
     has_untried_node: bool = False
     """Another node, which has not failed recently, has not been tried in this call."""
     is_only_node: bool = False
@@ -359,10 +359,14 @@ class TransactionRetries:
     def __init__(self, conflict_retries: int, failure_retries: int) -> None:
         self._conflicts = Backoff(conflict_retries, limits.CONFLICT_DELAY_S, limits.CONFLICT_DELAY_MAX_S)
         self._failures = Backoff(failure_retries, limits.RETRY_DELAY_S, limits.RETRY_DELAY_MAX_S)
+        self._has_conflicted = False
 
     def delay_after(self, error: PhoenixmlError) -> float | None:
         if isinstance(error, TransactionConflict):
-            return self._conflicts.counted()
+            delay_s = self._conflicts.counted()
+            is_first, self._has_conflicted = not self._has_conflicted, True
+            # The first retry needs no pause, because it waits in the server's queue.
+            return 0 if is_first and delay_s is not None else delay_s
         if error.retry == "transaction" or is_retryable(error):
             delay_s = self._failures.counted()
             return None if delay_s is None else max(delay_s, overload_delay(error))

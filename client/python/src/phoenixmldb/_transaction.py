@@ -54,11 +54,12 @@ def _path(transaction_id: str) -> str:
 class _OpenTransaction:
     """Sends requests in a transaction that has begun, and ends it."""
 
-    def __init__(self, connection: Connection, transaction_id: str, node: Address) -> None:
+    def __init__(self, connection: Connection, transaction_id: str, begun: Response) -> None:
         self._connection = connection
         self.transport = connection.transport
         self.id = transaction_id
-        self.node = node
+        self.node = begun.node
+        self._learn_home = begun.learn_home
         self._pid = os.getpid()
         self._session = Session()
         self._doubt: str | None = None
@@ -97,6 +98,10 @@ class _OpenTransaction:
             if not (isinstance(error, OutcomeUnknown) or is_retryable(error) or error.code in TRANSACTION_LOST):
                 raise
             outcome = await self._settle(error)
+        else:
+            # A transaction that wrote nothing does not show where the next one will write.
+            if outcome.get("documents"):
+                self._learn_home(outcome)
         return int(outcome["commitTimestamp"])
 
     async def abandon(self) -> None:
@@ -156,8 +161,9 @@ class AsyncTransaction:
         commit_timestamp: The version of the documents that it wrote; None until it has committed.
     """
 
-    def __init__(self, connection: Connection, options: TransactionOptions) -> None:
+    def __init__(self, connection: Connection, options: TransactionOptions, kind: int) -> None:
         self._connection = connection
+        self._kind = kind
         self._members = _begin_members(options)
         self._preferred: Address | None = None
         self._begun: _OpenTransaction | None = None
@@ -168,10 +174,11 @@ class AsyncTransaction:
             raise RuntimeError("a transaction can be entered only once")
 
         async def receive(response: Response) -> _OpenTransaction:
-            return _OpenTransaction(self._connection, (await response.json())["id"], response.node)
+            return _OpenTransaction(self._connection, (await response.json())["id"], response)
 
         headers = {"Content-Type": "application/json"}
-        request = Request("POST", "/v1/transactions", headers=headers, body=json.dumps(self._members).encode())
+        body = json.dumps(self._members).encode()
+        request = Request("POST", "/v1/transactions", headers=headers, body=body, kind=self._kind)
         self._begun = await self._connection.call(request, receive, preferred=self._preferred)
         return self
 

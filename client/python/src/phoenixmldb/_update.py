@@ -25,7 +25,8 @@ async def try_autocommit(
     request = query_request("update", query, variables, options, defaults={"isolation": isolation})
     query_timeout_s = request.timeout_s or connection.settings.timeout_s
     # A node skips an update whose result it could not replay.
-    request = request.with_parameters(timeout=f"{round(query_timeout_s * 1000)}ms", replayable=True)._replace(
+    request = request._replace(
+        parameters={**request.parameters, "timeout": f"{round(query_timeout_s * 1000)}ms", "replayable": True},
         effect=Effect.AUTOCOMMIT,
         # The client outwaits the server, whose timeout proves that the attempt has committed nothing.
         timeout_s=query_timeout_s + connection.settings.timeout_s,
