@@ -85,12 +85,18 @@ final class Driver {
             }
             case "delete" -> scope.delete(container, name);
             case "query" -> {
-                QueryResult result = scope.query(Query.of(request.text("query")).read(read));
+                Query query = Query.of(request.text("query"))
+                        .read(request.optionalText("shardKey").map(read::shardKey).orElse(read));
+                QueryResult result = scope.query(container == null ? query : query.container(container));
                 reply.put("items", result.items().stream().map(Item::text).toList());
                 reply.put("stale", result.staleness().isPresent());
             }
             case "csv" -> scope.queryCsv(Query.of(request.text("query")));
-            case "stream" -> scope.stream(Query.of(request.text("query"))).close();
+            case "stream" -> {
+                try (var items = scope.stream(Query.of(request.text("query")))) {
+                    items.forEach(item -> {});
+                }
+            }
             case "exists" -> scope.exists(container, name);
             case "open" -> scope.open(container, name);
             case "list" -> client.list(container, "");
@@ -106,9 +112,7 @@ final class Driver {
                 QueryResult result = scope.update(request.flag("snapshot") ? query.snapshotIsolation() : query);
                 reply.put("items", result.items().stream().map(Item::text).toList());
             }
-            case "transaction" -> client.runInTransaction(
-                    request.flag("snapshot") ? TransactionOptions.defaults().snapshot() : TransactionOptions.defaults(),
-                    txn -> request.list("steps", step -> step).forEach(step -> execute(txn, step, new HashMap<>())));
+            case "transaction" -> transact(request);
             case "deploy" -> {
                 DeployOptions options = name == null ? DeployOptions.defaults() : DeployOptions.defaults().name(name);
                 Deployment deployment = client.applications().deploy(Path.of(request.text("folder")), options);
@@ -117,6 +121,25 @@ final class Driver {
             }
             default -> throw new IllegalArgumentException("unknown operation " + request.text("op"));
         }
+    }
+
+    private void transact(Json request) {
+        TransactionOptions options =
+                request.flag("snapshot") ? TransactionOptions.defaults().snapshot() : TransactionOptions.defaults();
+        switch (request.optionalText("form").orElse("callback")) {
+            case "manual" -> {
+                try (var txn = client.begin(options)) {
+                    runSteps(txn, request);
+                    txn.commit();
+                }
+            }
+            case "other callback" -> client.runInTransaction(options, txn -> runSteps(txn, request));
+            default -> client.runInTransaction(options, txn -> runSteps(txn, request));
+        }
+    }
+
+    private void runSteps(DocumentOperations txn, Json request) {
+        request.list("steps", step -> step).forEach(step -> execute(txn, step, new HashMap<>()));
     }
 
     private static PutOptions options(Json request) {

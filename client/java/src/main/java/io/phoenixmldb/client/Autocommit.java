@@ -25,13 +25,14 @@ final class Autocommit {
         // The client outwaits the server, whose timeout proves that the attempt has committed nothing.
         // A node skips an update whose result it could not replay.
         Request request = query.request("/v1/update")
+                .kind(query.kind())
                 .parameter("replayable", true)
                 .parameter("isolation", query.isolation)
                 .writes(Effect.AUTOCOMMIT, client.session)
                 .serverTimeout(query.timeoutIn(settings))
                 .timeout(query.timeoutIn(settings).plus(settings.requestTimeout()));
         Answer answer = client.send(request, response -> new Answer(
-                ResultReader.readAll(response), response.header("Phoenixml-Result-Omitted").isPresent()));
+                ResultReader.readAll(request, response), response.header("Phoenixml-Result-Omitted").isPresent()));
         if (answer.isOmitted() && answer.report().result().documentsChanged() > 0) {
             throw PhoenixmlException.of(Problem.resultLost(), null);
         }

@@ -214,7 +214,8 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
 
     /** Like {@link #query(Query)}, and also returns hints and missing shards. */
     public QueryReport queryWithReport(Query query) {
-        return send(readQuery(query).marksStale(), ResultReader::readAll);
+        Request request = readQuery(query).marksStale();
+        return send(request, response -> ResultReader.readAll(request, response));
     }
 
     /**
@@ -224,7 +225,8 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
      */
     public Stream<Item> stream(Query query) {
         Duration idleTimeout = query.timeoutIn(transport.settings());
-        return send(readQuery(query), response -> ResultReader.stream(response, idleTimeout, transport));
+        Request request = readQuery(query);
+        return send(request, response -> ResultReader.stream(request, response, idleTimeout, transport));
     }
 
     /** Runs a read-only query, and returns its result as CSV, with one row per item. */
@@ -234,8 +236,8 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
 
     /** Returns CSV in the chosen form; see {@link #queryCsv(Query)}. */
     public String queryCsv(Query query, CsvOptions options) {
-        Request request = readQuery(query).parameters(options.parameters);
-        return send(request.header("Accept", ResultReader.FRAMED_CSV), ResultReader::readCsv);
+        Request request = readQuery(query).parameters(options.parameters).header("Accept", ResultReader.FRAMED_CSV);
+        return send(request, response -> ResultReader.readCsv(request, response));
     }
 
     /** Runs an updating query without variables; see {@link #update(Query)}. */
@@ -303,7 +305,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
     }
 
     private static Request readQuery(Query query) {
-        return query.request("/v1/query").readsDocuments();
+        return query.request("/v1/query").kind(query.kind()).readsDocuments();
     }
 
     private static Request readMetadata(String container, String name, ReadOptions options) {

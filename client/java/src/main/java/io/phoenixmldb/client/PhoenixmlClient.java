@@ -1,6 +1,7 @@
 package io.phoenixmldb.client;
 
 import io.phoenixmldb.client.internal.cluster.Effect;
+import io.phoenixmldb.client.internal.cluster.Homes;
 import io.phoenixmldb.client.internal.cluster.Request;
 import io.phoenixmldb.client.internal.cluster.Settings;
 import io.phoenixmldb.client.internal.cluster.Transport;
@@ -285,7 +286,7 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
         Settings settings = transport.settings();
         Duration timeout = Arguments.capped(query.timeoutIn(settings).plus(settings.requestTimeout()));
         TransactionOptions options = TransactionOptions.defaults().with("isolation", query.isolation).timeout(timeout);
-        return callInTransaction(options, txn -> txn.updateWithReport(query));
+        return new TransactionRunner(this, options, query.kind()).run(txn -> txn.updateWithReport(query));
     }
 
     /** Begins a transaction that the caller commits and closes. It is not retried. */
@@ -295,7 +296,7 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
 
     /** Begins a transaction with options; see {@link #begin()}. */
     public Transaction begin(TransactionOptions options) {
-        return new Transaction(TransactionControl.begin(this, options.members, null));
+        return new Transaction(TransactionControl.begin(this, options.members, Homes.MANUAL_TRANSACTION, null));
     }
 
     /** Runs work without a result; see {@link #callInTransaction(TransactionOptions, Function)}. */
@@ -305,7 +306,7 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
 
     /** Runs work without a result; see {@link #callInTransaction(TransactionOptions, Function)}. */
     public void runInTransaction(TransactionOptions options, Consumer<Transaction> work) {
-        callInTransaction(options, txn -> {
+        new TransactionRunner(this, options, Homes.callbackKind(Objects.requireNonNull(work, "work"))).run(txn -> {
             work.accept(txn);
             return null;
         });
@@ -324,7 +325,7 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
      * @throws OutcomeUnknownException if the commit may have succeeded; the work is not run again
      */
     public <T> T callInTransaction(TransactionOptions options, Function<Transaction, T> work) {
-        return new TransactionRunner(this, options).run(Objects.requireNonNull(work, "work"));
+        return new TransactionRunner(this, options, Homes.callbackKind(Objects.requireNonNull(work, "work"))).run(work);
     }
 
     /** Opens a feed of the changes that are committed after this call. */

@@ -1,5 +1,6 @@
 package io.phoenixmldb.client;
 
+import io.phoenixmldb.client.internal.cluster.Homes;
 import io.phoenixmldb.client.internal.cluster.Request;
 import io.phoenixmldb.client.internal.cluster.Settings;
 import java.time.Duration;
@@ -100,6 +101,10 @@ public final class Query {
 
     Duration timeoutIn(Settings settings) {
         return Objects.requireNonNullElse(timeout, settings.requestTimeout());
+    }
+
+    long kind() {
+        return Homes.queryKind(members.get("query"), members.get("container"), read.parameters.get("shardKey"));
     }
 
     Request request(String path) {

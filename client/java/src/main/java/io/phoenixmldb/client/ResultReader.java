@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.phoenixmldb.client.internal.cluster.Problem;
 import io.phoenixmldb.client.internal.cluster.ProblemException;
+import io.phoenixmldb.client.internal.cluster.Request;
 import io.phoenixmldb.client.internal.cluster.Transport;
 import io.phoenixmldb.client.internal.http.Response;
 import io.phoenixmldb.client.internal.text.Json;
@@ -25,17 +26,19 @@ final class ResultReader {
     /** Fragments of CSV in NDJSON, which unlike plain CSV can end with an error. */
     static final String FRAMED_CSV = "application/vnd.phoenixmldb.csv+ndjson";
 
+    private final Request request;
     private final InputStream body;
     private final BufferedReader lines;
     private Json summary;
 
-    private ResultReader(Response response) {
+    private ResultReader(Request request, Response response) {
+        this.request = request;
         body = response.body();
         lines = new BufferedReader(new InputStreamReader(body, UTF_8));
     }
 
-    static QueryReport readAll(Response response) throws IOException, ProblemException {
-        var reader = new ResultReader(response);
+    static QueryReport readAll(Request request, Response response) throws IOException, ProblemException {
+        var reader = new ResultReader(request, response);
         List<Item> items = new ArrayList<>();
         for (Item item = reader.next(); item != null; item = reader.next()) {
             items.add(item);
@@ -43,8 +46,8 @@ final class ResultReader {
         return new QueryReport(items, reader.summary);
     }
 
-    static String readCsv(Response response) throws IOException, ProblemException {
-        var reader = new ResultReader(response);
+    static String readCsv(Request request, Response response) throws IOException, ProblemException {
+        var reader = new ResultReader(request, response);
         var csv = new StringBuilder();
         for (Json line = reader.nextLine(); line != null; line = reader.nextLine()) {
             line.optionalText("text").ifPresent(csv::append);
@@ -53,9 +56,9 @@ final class ResultReader {
     }
 
     /** Reads the first item while the query can still be retried, and the others on demand. */
-    static Stream<Item> stream(Response response, Duration idleTimeout, Transport transport)
+    static Stream<Item> stream(Request request, Response response, Duration idleTimeout, Transport transport)
             throws IOException, ProblemException {
-        var reader = new ResultReader(response);
+        var reader = new ResultReader(request, response);
         Item first = reader.next();
         response.detach(idleTimeout);
         return Stream.iterate(first, Objects::nonNull, previous -> reader.nextOrFail(transport)).onClose(reader::close);
@@ -77,6 +80,7 @@ final class ResultReader {
                 return json;
             }
             summary = json.object("summary");
+            request.learnHome(summary);
         }
         if (summary == null) {
             throw new EOFException("the result ended without its summary");

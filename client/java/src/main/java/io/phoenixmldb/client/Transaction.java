@@ -50,7 +50,8 @@ public final class Transaction extends DocumentOperations implements AutoCloseab
 
     @Override
     public QueryReport updateWithReport(Query query) {
-        return send(query.request("/v1/update").writes(Effect.UPDATE, session), ResultReader::readAll);
+        Request request = query.request("/v1/update").writes(Effect.UPDATE, session);
+        return send(request, response -> ResultReader.readAll(request, response));
     }
 
     /**

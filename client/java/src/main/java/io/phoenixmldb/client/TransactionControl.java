@@ -4,25 +4,27 @@ import io.phoenixmldb.client.internal.cluster.Effect;
 import io.phoenixmldb.client.internal.cluster.Problem;
 import io.phoenixmldb.client.internal.cluster.Request;
 import io.phoenixmldb.client.internal.http.Node;
+import io.phoenixmldb.client.internal.text.Json;
 import java.time.Duration;
 import java.util.Map;
 import java.util.OptionalLong;
 import java.util.stream.Stream;
 
 /** The requests that begin and end a transaction, and that settle a commit whose response was lost. */
-record TransactionControl(PhoenixmlClient client, String id, Node coordinator) {
+record TransactionControl(PhoenixmlClient client, String id, Node coordinator, Request beginning) {
     private record Outcome(String state, OptionalLong commitTimestamp) {}
 
-    static TransactionControl begin(PhoenixmlClient client, Map<String, Object> options, Node preferred) {
+    static TransactionControl begin(PhoenixmlClient client, Map<String, Object> options, long kind, Node preferred) {
+        Request request = new Request("POST", "/v1/transactions").json(options).kind(kind).prefer(preferred);
         return client.send(
-                new Request("POST", "/v1/transactions").json(options).prefer(preferred),
-                response -> new TransactionControl(client, response.json().text("id"), response.node()));
+                request,
+                response -> new TransactionControl(client, response.json().text("id"), response.node(), request));
     }
 
     long commit() {
         Request request = new Request("POST", Routes.transaction(id) + "/commit").writes(Effect.COMMIT, null);
         try {
-            return client.sendJson(request.prefer(coordinator), json -> json.integer("commitTimestamp"));
+            return client.sendJson(request.prefer(coordinator), this::readCommit);
         } catch (PhoenixmlException e) {
             if (e.problem().is("OUTCOME_UNKNOWN", "TXN_NOT_FOUND", "DEADLINE_EXCEEDED") || e.problem().isRetryable()) {
                 return settle(e);
@@ -42,6 +44,14 @@ record TransactionControl(PhoenixmlClient client, String id, Node coordinator) {
 
     Problem aborted(String reason) {
         return Problem.of("TXN_ABORTED", "transaction " + id + " was aborted: " + reason, "retry the transaction");
+    }
+
+    private long readCommit(Json outcome) {
+        // A transaction that wrote nothing does not show where the next one will write.
+        if (outcome.optionalInteger("documents").orElse(0) > 0) {
+            beginning.learnHome(outcome);
+        }
+        return outcome.integer("commitTimestamp");
     }
 
     private long settle(PhoenixmlException lost) {

@@ -6,11 +6,12 @@ import java.util.Map;
 import java.util.function.Function;
 
 /** Runs a callback in new transactions until one commits, may have committed, or fails permanently. */
-record TransactionRunner(PhoenixmlClient client, TransactionOptions options) {
+record TransactionRunner(PhoenixmlClient client, TransactionOptions options, long kind) {
     <T> T run(Function<Transaction, T> work) {
         Backoff afterConflicts = Backoff.afterConflicts(options.conflictRetries);
         Backoff afterFailures = Backoff.afterFailures(client.transport.settings().maxRetries());
         TransactionControl conflicted = null;
+        boolean hasConflicted = false;
         while (true) {
             TransactionControl control = begin(conflicted);
             var transaction = new Transaction(control);
@@ -28,7 +29,12 @@ record TransactionRunner(PhoenixmlClient client, TransactionOptions options) {
                 if (!transaction.isUncommitted() || !maySucceed || backoff.isExhausted()) {
                     throw e;
                 }
-                client.transport.pause(Backoff.respectingOverload(backoff.nextCounted(), problem));
+                long delayMs = Backoff.respectingOverload(backoff.nextCounted(), problem);
+                // The first retry after a conflict needs no pause, because it waits in the server's queue.
+                if (conflicted == null || hasConflicted) {
+                    client.transport.pause(delayMs);
+                }
+                hasConflicted |= conflicted != null;
             }
         }
     }
@@ -36,13 +42,13 @@ record TransactionRunner(PhoenixmlClient client, TransactionOptions options) {
     /** Names the predecessor that has lost a conflict, if any, so that the retry queues for its documents. */
     private TransactionControl begin(TransactionControl conflicted) {
         if (options.conflictRetries == 0) {
-            return TransactionControl.begin(client, options.members, null);
+            return TransactionControl.begin(client, options.members, kind, null);
         }
         Map<String, Object> members = Arguments.with(options.members, "willRetry", true);
         // A retry runs on the node of its predecessor, so any other node would forward all of its requests.
         return conflicted == null
-                ? TransactionControl.begin(client, members, null)
+                ? TransactionControl.begin(client, members, kind, null)
                 : TransactionControl.begin(
-                        client, Arguments.with(members, "retryOf", conflicted.id()), conflicted.coordinator());
+                        client, Arguments.with(members, "retryOf", conflicted.id()), kind, conflicted.coordinator());
     }
 }

@@ -4,6 +4,7 @@ import io.phoenixmldb.client.internal.text.Json;
 import io.phoenixmldb.client.internal.text.JsonException;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.NavigableMap;
@@ -24,6 +25,9 @@ final class Leaders {
 
     private final Set<String> compactContainers = new HashSet<>();
 
+    /** Describes the topology, whereas {@link #shards} lacks those without a known leader. */
+    private boolean hasOneShard;
+
     /** A malformed topology has no leaders. */
     static Leaders from(Json topology) {
         var leaders = new Leaders();
@@ -32,7 +36,9 @@ final class Leaders {
             for (Json node : topology.list("nodes", node -> node)) {
                 addresses.put(node.text("name"), node.text("clientAddress").toLowerCase(Locale.ROOT));
             }
-            for (Json shard : topology.list("shards", shard -> shard)) {
+            List<Json> listed = topology.list("shards", shard -> shard);
+            leaders.hasOneShard = listed.size() == 1;
+            for (Json shard : listed) {
                 // A node may not know the leaders yet. The first replica is the preferred one.
                 shard.optionalText("leader")
                         .filter(name -> !name.isEmpty())
@@ -58,10 +64,19 @@ final class Leaders {
         OptionalLong hash = compactContainers.contains(container)
                 ? DocumentHash.ofCompact(placementName, name)
                 : DocumentHash.of(placementName, name);
-        return Optional.ofNullable(hash.isPresent() ? shards.floorEntry(hash.getAsLong()) : null)
+        return hash.isPresent() ? of(hash.getAsLong()) : Optional.empty();
+    }
+
+    /** Returns the address of the leader of the shard with this hash, if it is known. */
+    Optional<String> of(long hash) {
+        return Optional.ofNullable(shards.floorEntry(hash))
                 .map(Map.Entry::getValue)
-                .filter(shard -> Long.compareUnsigned(hash.getAsLong(), shard.hashLast()) <= 0)
+                .filter(shard -> Long.compareUnsigned(hash, shard.hashLast()) <= 0)
                 .map(Shard::leader);
+    }
+
+    boolean hasOneShard() {
+        return hasOneShard;
     }
 
     void forget(String address) {

@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.function.Predicate;
 
 /** Tracks which nodes are healthy and belong to the client's cluster, and picks one for each attempt. */
@@ -38,6 +39,7 @@ final class NodePool {
     private long picks;
     private boolean needsTopology;
     private Leaders leaders;
+    private Homes homes;
     private Deadline nextLeaderRefresh = Deadline.after(Duration.ZERO);
     private long routedRequests;
 
@@ -49,6 +51,10 @@ final class NodePool {
 
     synchronized String incarnation() {
         return incarnation;
+    }
+
+    synchronized Homes homes() {
+        return homes;
     }
 
     /** Whether the caller must refresh the topology: at the start, after a failure, and if the leaders are old. */
@@ -71,13 +77,22 @@ final class NodePool {
 
     /** Returns the leader of a document's shard, if it is in the pool and has not failed since it last answered. */
     synchronized Optional<Node> route(Request.Document document) {
+        return routeTo(leaders.of(document.container(), document.name()));
+    }
+
+    /** Likewise for a home. A request without one has a leader only if there is just one shard. */
+    synchronized Optional<Node> route(OptionalLong home) {
+        return home.isPresent() || leaders.hasOneShard() ? routeTo(leaders.of(home.orElse(0))) : Optional.empty();
+    }
+
+    private Optional<Node> routeTo(Optional<String> leader) {
         if (entries.size() == 1) {
             return Optional.empty();
         }
         needsTopology = true;
         routedRequests++;
         outdated |= routedRequests >= LEADER_REFRESH_REQUESTS && nextLeaderRefresh.hasPassed();
-        return leaders.of(document.container(), document.name()).flatMap(address -> entries.values().stream()
+        return leader.flatMap(address -> entries.values().stream()
                 .filter(entry -> entry.trusted && entry.hasAnswered && entry.failures == 0)
                 .map(entry -> entry.node)
                 .filter(node -> node.address().equals(address))
@@ -175,6 +190,7 @@ final class NodePool {
     private void startOver(String named) {
         incarnation = named;
         leaders = new Leaders();
+        homes = new Homes();
         entries.clear();
         settings.seeds().forEach(seed -> entries.put(seed, new Entry(seed, true)));
         outdated = true;

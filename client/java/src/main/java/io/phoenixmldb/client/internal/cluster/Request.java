@@ -4,12 +4,14 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.phoenixmldb.client.internal.http.Body;
 import io.phoenixmldb.client.internal.http.Node;
+import io.phoenixmldb.client.internal.text.Json;
 import io.phoenixmldb.client.internal.text.JsonWriter;
 import io.phoenixmldb.client.internal.text.Utf8;
 import java.time.Duration;
 import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.stream.Collectors;
 
 /** One call of the HTTP API, independent of the node that receives it. */
@@ -30,6 +32,8 @@ public final class Request {
     boolean listsRejections;
 
     private Document document;
+    private Long kind;
+    private Homes homes;
     private boolean readsDocuments;
     private boolean marksStale;
     private final String path;
@@ -76,8 +80,8 @@ public final class Request {
     }
 
     /** Marks a write. It gets a write ID from the session, unless that is null. */
-    public Request writes(Effect kind, WriteSession numbering) {
-        effect = kind;
+    public Request writes(Effect change, WriteSession numbering) {
+        effect = change;
         session = numbering;
         return this;
     }
@@ -117,6 +121,19 @@ public final class Request {
         return this;
     }
 
+    /** Marks a query, an update or the start of a transaction, whose home is remembered under this key. */
+    public Request kind(long value) {
+        kind = value;
+        return this;
+    }
+
+    /** Takes the summary of this query, or the outcome of the transaction that this request has begun. */
+    public void learnHome(Json response) {
+        if (homes != null && isRouted()) {
+            homes.learn(kind, response);
+        }
+    }
+
     public Request inTransaction() {
         inTransaction = true;
         return this;
@@ -138,10 +155,24 @@ public final class Request {
         }
     }
 
-    /** The document whose leader gets the first attempt. A transaction has its node, and a stale read needs none. */
+    /** The document whose leader gets the first attempt. */
     Optional<Document> routedBy() {
-        boolean isRouted = !inTransaction && !"stale".equals(parameters.get("consistency"));
-        return Optional.ofNullable(isRouted ? document : null);
+        return Optional.ofNullable(isRouted() ? document : null);
+    }
+
+    boolean isRoutedByHome() {
+        return kind != null && isRouted();
+    }
+
+    /** Returns the remembered home, and directs {@link #learnHome} to the same map. */
+    OptionalLong lookUpHome(Homes known) {
+        homes = known;
+        return known.get(kind);
+    }
+
+    /** A transaction has its node, and a stale read needs none. */
+    private boolean isRouted() {
+        return !inTransaction && !"stale".equals(parameters.get("consistency"));
     }
 
     String target() {

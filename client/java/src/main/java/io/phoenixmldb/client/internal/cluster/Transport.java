@@ -35,7 +35,14 @@ public final class Transport {
         request.applyDefaultConsistency();
         var state = new RetryState(request, Backoff.afterFailures(settings.maxRetries()), timeout);
         Deadline deadline = Deadline.after(timeout);
-        Node routed = request.routedBy().flatMap(nodes::route).orElse(null);
+        OptionalLong home = request.isRoutedByHome() ? request.lookUpHome(nodes.homes()) : OptionalLong.empty();
+        // The home selects the shard that records the write ID. Attempts with different ones could all commit.
+        String idSuffix = home.isPresent() && request.effect == Effect.AUTOCOMMIT
+                ? "." + Long.toUnsignedString(home.getAsLong())
+                : "";
+        Node routed = request.isRoutedByHome() && request.preferred == null
+                ? nodes.route(home).orElse(null)
+                : request.routedBy().flatMap(nodes::route).orElse(null);
         if (routed != null) {
             request.prefer(routed);
         }
@@ -44,7 +51,7 @@ public final class Transport {
                 NodePool.Choice choice = nodes.pick(request.preferred, state);
                 try {
                     request.header(Attempts.CLUSTER_HEADER, discovery.verify(choice, state, deadline));
-                    request.header("Phoenixml-Write-Id", ticket == null ? null : ticket.writeId());
+                    request.header("Phoenixml-Write-Id", ticket == null ? null : ticket.writeId() + idSuffix);
                     T value = attempts.run(choice.node(), request, reader, state.healthTimeout(), deadline);
                     nodes.answered(choice.node());
                     discovery.refreshIfDue(choice.node(), deadline);
