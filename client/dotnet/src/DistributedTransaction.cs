@@ -13,15 +13,17 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
     private static readonly TimeSpan DisposeTimeout = TimeSpan.FromSeconds(2);
 
     private readonly Node _coordinator;
+    private readonly Homes.Slot? _homeSlot;
     private volatile State _state;
 
     /// <summary>Why the transaction must not commit: one of its writes has an unknown outcome.</summary>
     private volatile Problem? _failure;
 
-    private DistributedTransaction(Transport transport, string id, Node coordinator) : base(transport)
+    private DistributedTransaction(Transport transport, string id, Response begun) : base(transport)
     {
         Id = id;
-        _coordinator = coordinator;
+        _coordinator = begun.Node;
+        _homeSlot = begun.HomeSlot;
     }
 
     private enum State
@@ -117,7 +119,7 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
 
     internal static Task<DistributedTransaction> BeginAsync(
         Transport transport, TransactionOptions options, CancellationToken cancellationToken) =>
-        SendBeginAsync(transport, BeginBody(options), null, cancellationToken);
+        SendBeginAsync(transport, BeginBody(options), Homes.ManualTransaction, null, cancellationToken);
 
     /// <summary>
     /// Begins an attempt of a retry loop. <paramref name="conflicted"/> is the previous one, if it has lost a conflict.
@@ -125,6 +127,7 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
     internal static Task<DistributedTransaction> BeginAttemptAsync(
         Transport transport,
         TransactionOptions options,
+        int kind,
         DistributedTransaction? conflicted,
         CancellationToken cancellationToken)
     {
@@ -136,7 +139,7 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
         }
 
         // A retry runs on the node of its predecessor, so any other node would forward all of its requests.
-        return SendBeginAsync(transport, body, conflicted?._coordinator, cancellationToken);
+        return SendBeginAsync(transport, body, kind, conflicted?._coordinator, cancellationToken);
     }
 
     internal static string NameOf(IsolationLevel isolation) => isolation switch
@@ -159,17 +162,18 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
     }
 
     private static Task<DistributedTransaction> SendBeginAsync(
-        Transport transport, JsonObject body, Node? preferred, CancellationToken cancellationToken)
+        Transport transport, JsonObject body, int kind, Node? preferred, CancellationToken cancellationToken)
     {
         var request = new Request(HttpMethod.Post, "/v1/transactions")
         {
             Body = Body.Of(body.WithoutNulls()),
+            Kind = kind,
             Preferred = preferred,
         };
         return transport.SendAsync(
             request,
             (response, token) => response.ReadJsonAsync(
-                json => new DistributedTransaction(transport, json.Text("id"), response.Node), token),
+                json => new DistributedTransaction(transport, json.Text("id"), response), token),
             cancellationToken);
     }
 
@@ -225,8 +229,7 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
         var commit = new Request(HttpMethod.Post, $"{TransactionPath(Id)}/commit") { Effect = Effect.Commit };
         try
         {
-            return await ControlAsync(commit, json => json.Timestamp("commitTimestamp"), cancellationToken)
-                .ConfigureAwait(false);
+            return await ControlAsync(commit, ReadCommit, cancellationToken).ConfigureAwait(false);
         }
         catch (PhoenixmlDbException error)
             when (error.Code is "OUTCOME_UNKNOWN" or "TXN_NOT_FOUND" or "DEADLINE_EXCEEDED"
@@ -234,6 +237,17 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
         {
             return await SettleAsync(error, cancellationToken).ConfigureAwait(false);
         }
+    }
+
+    private ulong ReadCommit(JsonElement outcome)
+    {
+        // A transaction that wrote nothing does not show where the next one will write.
+        if (outcome.Optional("documents")?.GetInt64() > 0)
+        {
+            _homeSlot?.Learn(outcome);
+        }
+
+        return outcome.Timestamp("commitTimestamp");
     }
 
     private async Task<ulong> SettleAsync(PhoenixmlDbException lost, CancellationToken cancellationToken)

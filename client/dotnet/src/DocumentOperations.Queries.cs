@@ -67,7 +67,7 @@ public abstract partial class DocumentOperations
     public Task<string> QueryCsvAsync(
         string query, QueryOptions? options = null, CancellationToken cancellationToken = default)
     {
-        Request request = new Request(HttpMethod.Post, "/v1/query") { ReadsDocuments = true }
+        Request request = ReadRequest(query, options)
             .With("method", "csv")
             .With("fieldDelimiter", options?.Delimiter?.ToString())
             .With("escapeFormulas", options?.EscapeFormulas is { } escapes ? XmlConvert.ToString(escapes) : null);
@@ -106,5 +106,8 @@ public abstract partial class DocumentOperations
     }
 
     private static Request Query(string query, QueryOptions? options) =>
-        WithQuery(new Request(HttpMethod.Post, "/v1/query") { ReadsDocuments = true }, query, options);
+        WithQuery(ReadRequest(query, options), query, options);
+
+    private static Request ReadRequest(string query, QueryOptions? options) =>
+        new(HttpMethod.Post, "/v1/query") { ReadsDocuments = true, Kind = Homes.QueryKind(query, options) };
 }

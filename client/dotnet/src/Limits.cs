@@ -26,6 +26,9 @@ internal static class Limits
     /// <summary>Far above the topology of any cluster. An unverified address may lead to any server.</summary>
     public const int TopologyBytesMax = 16 << 20;
 
+    /// <summary>Covers an application's frequent requests in about 50 KiB. An evicted one costs one hop.</summary>
+    public const int HomesMax = 1024;
+
     /// <summary>Nodes accept 16 KiB of headers, of which the name and the credentials need some.</summary>
     public const int MetadataHeaderBytesMax = 12 << 10;
 

@@ -22,8 +22,9 @@ public sealed partial class PhoenixmlClusterClient
             return result;
         }
 
-        return await RunTransactionAsync(
+        return await RunAttemptsAsync(
             transaction => transaction.ExecuteAsync(query, options, cancellationToken),
+            Homes.QueryKind(query, options),
             new TransactionOptions
             {
                 IsolationLevel = options.IsolationLevel,
@@ -48,6 +49,7 @@ public sealed partial class PhoenixmlClusterClient
         Request request = WithQuery(update, query, options) with
         {
             Effect = Effect.Autocommit,
+            Kind = Homes.QueryKind(query, options),
             // The client outwaits the server, whose timeout proves that the attempt has committed nothing.
             ServerTimeout = timeout,
             Timeout = timeout + Options.RequestTimeout,

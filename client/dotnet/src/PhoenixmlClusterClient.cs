@@ -204,40 +204,7 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
         CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(work);
-        options ??= new TransactionOptions();
-        Backoff afterConflicts = Backoff.AfterConflicts(options.MaxRetries, Random.Shared);
-        Backoff afterFailures = Backoff.After(Options.RetryPolicy, Random.Shared);
-        DistributedTransaction? conflicted = null;
-        while (true)
-        {
-            DistributedTransaction transaction = await DistributedTransaction
-                .BeginAttemptAsync(Transport, options, conflicted, cancellationToken)
-                .ConfigureAwait(false);
-            TimeSpan? delay;
-            try
-            {
-                T value = await work(transaction).ConfigureAwait(false);
-                await transaction.CommitAsync(cancellationToken).ConfigureAwait(false);
-                return value;
-            }
-            catch (PhoenixmlDbException error) when (transaction.MayBeginAgain(error))
-            {
-                delay = (error is TransactionConflictException ? afterConflicts : afterFailures).NextCounted();
-                if (delay is null)
-                {
-                    throw;
-                }
-
-                delay = afterFailures.RespectingOverload(delay.Value, error.Problem);
-                conflicted = error is TransactionConflictException ? transaction : null;
-            }
-            finally
-            {
-                await transaction.DisposeAsync().ConfigureAwait(false);
-            }
-
-            await Task.Delay(delay.Value, cancellationToken).ConfigureAwait(false);
-        }
+        return await RunAttemptsAsync(work, Homes.CallbackKind(work), options, cancellationToken).ConfigureAwait(false);
     }
 
     /// <inheritdoc cref="RunTransactionAsync{T}"/>
@@ -247,7 +214,7 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
         CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(work);
-        return RunTransactionAsync(WorkAsync, options, cancellationToken);
+        return RunAttemptsAsync(WorkAsync, Homes.CallbackKind(work), options, cancellationToken);
 
         async Task<bool> WorkAsync(DistributedTransaction transaction)
         {
@@ -292,6 +259,55 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
         }
 
         Body Batch() => new BytesBody(lines.WrittenMemory, "application/x-ndjson");
+    }
+
+    private async Task<T> RunAttemptsAsync<T>(
+        Func<DistributedTransaction, Task<T>> work,
+        int kind,
+        TransactionOptions? options,
+        CancellationToken cancellationToken)
+    {
+        options ??= new TransactionOptions();
+        Backoff afterConflicts = Backoff.AfterConflicts(options.MaxRetries, Random.Shared);
+        Backoff afterFailures = Backoff.After(Options.RetryPolicy, Random.Shared);
+        DistributedTransaction? conflicted = null;
+        bool hasConflicted = false;
+        while (true)
+        {
+            DistributedTransaction transaction = await DistributedTransaction
+                .BeginAttemptAsync(Transport, options, kind, conflicted, cancellationToken)
+                .ConfigureAwait(false);
+            TimeSpan? delay;
+            try
+            {
+                T value = await work(transaction).ConfigureAwait(false);
+                await transaction.CommitAsync(cancellationToken).ConfigureAwait(false);
+                return value;
+            }
+            catch (PhoenixmlDbException error) when (transaction.MayBeginAgain(error))
+            {
+                delay = (error is TransactionConflictException ? afterConflicts : afterFailures).NextCounted();
+                if (delay is null)
+                {
+                    throw;
+                }
+
+                delay = afterFailures.RespectingOverload(delay.Value, error.Problem);
+                conflicted = error is TransactionConflictException ? transaction : null;
+                if (conflicted is not null && !hasConflicted)
+                {
+                    // The first retry needs no pause, because it waits in the server's queue.
+                    delay = TimeSpan.Zero;
+                    hasConflicted = true;
+                }
+            }
+            finally
+            {
+                await transaction.DisposeAsync().ConfigureAwait(false);
+            }
+
+            await Task.Delay(delay.Value, cancellationToken).ConfigureAwait(false);
+        }
     }
 
     private Request PutContainer(string name, ContainerOptions? options)

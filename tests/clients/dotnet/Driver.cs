@@ -117,8 +117,12 @@ internal sealed class Driver
                 await Client.DeleteDocumentAsync(Text(request, "container"), Text(request, "name"));
                 break;
             case "query":
-                QueryResult items = await Client.QueryAsync(
-                    Text(request, "query"), new QueryOptions { Consistency = ConsistencyOf(request) });
+                QueryResult items = await Client.QueryAsync(Text(request, "query"), new QueryOptions
+                {
+                    Consistency = ConsistencyOf(request),
+                    DefaultContainer = (string?)request["container"],
+                    ShardKey = (string?)request["shardKey"],
+                });
                 reply["items"] = TextsOf(items);
                 reply["stale"] = items.Summary.Staleness is not null;
                 break;
@@ -153,6 +157,17 @@ internal sealed class Driver
             case "update":
                 reply["items"] = TextsOf(await Client.ExecuteAsync(
                     Text(request, "query"), isSnapshot ? new() { IsolationLevel = IsolationLevel.Snapshot } : null));
+                break;
+            case "transaction" when Text(request, "form") == "manual":
+                await using (DistributedTransaction manual = await Client.BeginDistributedTransactionAsync())
+                {
+                    await RunStepsAsync(manual, request["steps"]!.AsArray());
+                    await manual.CommitAsync();
+                }
+
+                break;
+            case "transaction" when Text(request, "form") == "other callback":
+                await Client.RunTransactionAsync(txn => RunStepsAsync(txn, request["steps"]!.AsArray()));
                 break;
             case "transaction":
                 await Client.RunTransactionAsync(

@@ -27,6 +27,9 @@ internal sealed record Request(HttpMethod Method, string Target)
     /// <summary>The document whose leader gets the first attempt, unless the request is in a transaction.</summary>
     public (string Container, string Name)? Document { get; init; }
 
+    /// <summary>For a query, an update or the start of a transaction: the key of its remembered home.</summary>
+    public int? Kind { get; init; }
+
     /// <summary>Whether the request belongs to an open transaction.</summary>
     public bool IsInTransaction { get; init; }
 

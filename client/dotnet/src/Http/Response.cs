@@ -13,6 +13,9 @@ internal sealed class Response(HttpResponseMessage message, Node node) : IDispos
 
     public Node Node => node;
 
+    /// <summary>Learns the request's home, unless it is a stale read or part of a transaction.</summary>
+    public Homes.Slot? HomeSlot { get; init; }
+
     public HttpStatusCode Status => message.StatusCode;
 
     public HttpContent Content => message.Content;

@@ -4,12 +4,13 @@ using System.Text.Json;
 namespace PhoenixmlDb.Cluster;
 
 /// <summary>Reads a query result in NDJSON: one line per item, then a summary or an error.</summary>
-internal sealed class ResultReader(Stream body, int bufferBytes) : IDisposable
+internal sealed class ResultReader(Stream body, Response response) : IDisposable
 {
     /// <summary>Fragments of CSV in NDJSON, which unlike plain CSV can end with an error.</summary>
     public const string FramedCsv = "application/vnd.phoenixmldb.csv+ndjson";
 
-    private readonly StreamReader _lines = new(body, bufferSize: bufferBytes);
+    private readonly StreamReader _lines = new(body, bufferSize: response.TextBufferBytes);
+    private readonly Homes.Slot? _homeSlot = response.HomeSlot;
     private QuerySummary? _summary;
 
     /// <summary>The first item, which was read while the query could still be retried.</summary>
@@ -19,7 +20,7 @@ internal sealed class ResultReader(Stream body, int bufferBytes) : IDisposable
         Response response, TimeSpan idleTimeout, CancellationToken cancellationToken)
     {
         Stream body = await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
-        var reader = new ResultReader(new DownloadStream(body, idleTimeout), response.TextBufferBytes);
+        var reader = new ResultReader(new DownloadStream(body, idleTimeout), response);
         reader.First = await reader.NextAsync(cancellationToken).ConfigureAwait(false);
         response.Detach();
         return reader;
@@ -28,8 +29,7 @@ internal sealed class ResultReader(Stream body, int bufferBytes) : IDisposable
     public static async Task<QueryResult> ReadAllAsync(Response response, CancellationToken cancellationToken)
     {
         using var reader = new ResultReader(
-            await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false),
-            response.TextBufferBytes);
+            await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false), response);
         var items = new List<QueryItem>();
         while (await reader.NextAsync(cancellationToken).ConfigureAwait(false) is { } item)
         {
@@ -42,8 +42,7 @@ internal sealed class ResultReader(Stream body, int bufferBytes) : IDisposable
     public static async Task<string> ReadCsvAsync(Response response, CancellationToken cancellationToken)
     {
         using var reader = new ResultReader(
-            await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false),
-            response.TextBufferBytes);
+            await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false), response);
         var csv = new StringBuilder();
         while (await reader.NextAsync(Fragment, cancellationToken).ConfigureAwait(false) is { } fragment)
         {
@@ -82,6 +81,7 @@ internal sealed class ResultReader(Stream body, int bufferBytes) : IDisposable
             }
 
             _summary = QuerySummary.From(summary);
+            _homeSlot?.Learn(summary);
         }
 
         return _summary is null ? throw new IOException("the result ended without its summary") : null;

@@ -56,7 +56,7 @@ internal sealed partial class Transport
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(deadline);
         limit.CancelAfter(Options.ConnectTimeout + (isSuspect ? TimeSpan.Zero : VerificationTimeout));
         (string? incarnation, Failure? failure) = await AttemptAsync(
-            choice.Node, HealthRequest, ReadHealthAsync, healthTimeout, limit.Token).ConfigureAwait(false);
+            choice.Node, HealthRequest, ReadHealthAsync, slot: null, healthTimeout, limit.Token).ConfigureAwait(false);
         return failure switch
         {
             null when choice.IsTrusted => (choice.Incarnation, null),
@@ -82,7 +82,7 @@ internal sealed partial class Transport
             using HttpRequestMessage message =
                 Message(node, TopologyRequest.WithHeader(ClusterHeader, Pool.Incarnation), content);
             Topology topology =
-                await ExchangeAsync(node, message, ReadTopologyAsync, listsRejections: false, limit.Token)
+                await ExchangeAsync(node, message, ReadTopologyAsync, slot: null, listsRejections: false, limit.Token)
                     .ConfigureAwait(false);
             if (topology is { Incarnation: not null, DataNodes.Count: > 0 }
                 && Pool.Identified(node, topology.Incarnation))

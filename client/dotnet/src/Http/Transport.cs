@@ -79,9 +79,18 @@ internal sealed partial class Transport : IDisposable
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(timeout);
         long begun = Stopwatch.GetTimestamp();
-        Node? routed = request is { IsInTransaction: false, Document: var (container, name) }
-            ? Pool.Route(container, name)
+        Homes.Slot? slot = request is { IsInTransaction: false, Consistency: not ReadConsistency.Stale, Kind: { } kind }
+            ? new(Pool.Homes, kind)
             : null;
+        ulong? home = slot?.Read();
+        // The home selects the shard that records the write ID. Attempts with different ones could all commit.
+        string? idSuffix = home is not null && request.Effect == Effect.Autocommit ? $".{home}" : null;
+        Node? routed = request switch
+        {
+            { IsInTransaction: false, Document: var (container, name) } => Pool.Route(container, name),
+            { Preferred: null } when slot is not null => Pool.Route(home),
+            _ => null,
+        };
         Node? preferred = request.Preferred ?? routed;
         while (true)
         {
@@ -95,10 +104,11 @@ internal sealed partial class Transport : IDisposable
                 await CheckAsync(choice, state.Suspects(node), healthTimeout, deadline.Token).ConfigureAwait(false);
             if (failure is null)
             {
-                Request attempt =
-                    request.WithHeader(ClusterHeader, incarnation).WithHeader("Phoenixml-Write-Id", ticket?.WriteId());
+                Request attempt = request
+                    .WithHeader(ClusterHeader, incarnation)
+                    .WithHeader("Phoenixml-Write-Id", ticket is null ? null : ticket.WriteId() + idSuffix);
                 (T? value, failure) =
-                    await AttemptAsync(node, attempt, read, healthTimeout, deadline.Token).ConfigureAwait(false);
+                    await AttemptAsync(node, attempt, read, slot, healthTimeout, deadline.Token).ConfigureAwait(false);
                 if (failure is null)
                 {
                     Pool.Answered(node);
@@ -144,6 +154,7 @@ internal sealed partial class Transport : IDisposable
             {
                 request = request with { Consistency = ReadConsistency.Stale };
                 preferred = stale;
+                slot = null;
             }
 
             await Task.Delay(delay, cancellationToken).ConfigureAwait(false);
@@ -162,12 +173,17 @@ internal sealed partial class Transport : IDisposable
     }
 
     private async Task<(T? Value, Failure? Failure)> AttemptAsync<T>(
-        Node node, Request request, ResponseReader<T> read, TimeSpan healthTimeout, CancellationToken deadline)
+        Node node,
+        Request request,
+        ResponseReader<T> read,
+        Homes.Slot? slot,
+        TimeSpan healthTimeout,
+        CancellationToken deadline)
     {
         using var abandon = CancellationTokenSource.CreateLinkedTokenSource(deadline);
         using var content = new AttemptContent(request.Body);
         using HttpRequestMessage message = Message(node, request, content);
-        Task<T> exchange = ExchangeAsync(node, message, read, request.ListsRejections, abandon.Token);
+        Task<T> exchange = ExchangeAsync(node, message, read, slot, request.ListsRejections, abandon.Token);
         bool isSilent = await FallsSilentAsync(node, exchange, healthTimeout, deadline).ConfigureAwait(false);
         if (isSilent)
         {
@@ -226,11 +242,12 @@ internal sealed partial class Transport : IDisposable
         Node node,
         HttpRequestMessage message,
         ResponseReader<T> read,
+        Homes.Slot? slot,
         bool listsRejections,
         CancellationToken cancellationToken)
     {
         HttpResponseMessage answer = await _http.SendAsync(message, cancellationToken).ConfigureAwait(false);
-        using var response = new Response(answer, node);
+        using var response = new Response(answer, node) { HomeSlot = slot };
         string? named = NoteCluster(response);
         // A node sends neither header.
         if ((response.Header("Server") ?? response.Header("Via")) is not null)

@@ -7,7 +7,7 @@ namespace PhoenixmlDb.Cluster;
 /// <summary>Which node leads which shard. An outdated entry costs one hop, because any node forwards.</summary>
 internal sealed class Leaders
 {
-    public static readonly Leaders None = new([], ReadOnlyDictionary<string, string>.Empty, []);
+    public static readonly Leaders None = new([], ReadOnlyDictionary<string, string>.Empty, [], false);
 
     private readonly Shard[] _shards;
     private readonly ulong[] _firstHashes;
@@ -18,13 +18,20 @@ internal sealed class Leaders
     private readonly HashSet<string> _compactContainers;
 
     private Leaders(
-        IEnumerable<Shard> shards, IReadOnlyDictionary<string, string> originalNames, HashSet<string> compactContainers)
+        IEnumerable<Shard> shards,
+        IReadOnlyDictionary<string, string> originalNames,
+        HashSet<string> compactContainers,
+        bool hasOneShard)
     {
         _shards = [.. shards.OrderBy(shard => shard.HashFirst)];
         _firstHashes = [.. _shards.Select(shard => shard.HashFirst)];
         _originalNames = originalNames;
         _compactContainers = compactContainers;
+        HasOneShard = hasOneShard;
     }
+
+    /// <summary>Describes the topology, and so holds even after the leader has been forgotten.</summary>
+    public bool HasOneShard { get; }
 
     /// <summary>A malformed topology has no leaders.</summary>
     public static Leaders From(JsonElement topology)
@@ -36,7 +43,8 @@ internal sealed class Leaders
             return new Leaders(
                 topology.List("shards", shard => Shard.From(shard, addresses)),
                 topology.GetProperty("originalNames").Strings(),
-                [.. topology.Texts("compactContainers")]);
+                [.. topology.Texts("compactContainers")],
+                topology.GetProperty("shards").GetArrayLength() == 1);
         }
         catch (Exception error) when (Json.IsMalformed(error) || error is ArgumentException)
         {
@@ -51,18 +59,19 @@ internal sealed class Leaders
         ulong? hashed = _compactContainers.Contains(container)
             ? DocumentHash.OfCompact(placementName, name)
             : DocumentHash.Of(placementName, name);
-        if (hashed is not { } hash)
-        {
-            return null;
-        }
+        return hashed is { } hash ? Of(hash) : null;
+    }
 
+    /// <summary>Returns the address of the leader of the shard with this hash, if it is known.</summary>
+    public string? Of(ulong hash)
+    {
         int found = Array.BinarySearch(_firstHashes, hash);
         int index = found < 0 ? ~found - 1 : found;
         return index >= 0 && hash <= _shards[index].HashLast ? _shards[index].Leader : null;
     }
 
     public Leaders Without(string address) =>
-        new(_shards.Where(shard => shard.Leader != address), _originalNames, _compactContainers);
+        new(_shards.Where(shard => shard.Leader != address), _originalNames, _compactContainers, HasOneShard);
 
     private sealed record Shard(ulong HashFirst, ulong HashLast, string? Leader)
     {

@@ -43,6 +43,7 @@ internal sealed class NodePool
     private readonly Random _random;
     private readonly bool _discovers;
     private volatile string? _incarnation;
+    private volatile Homes _homes = new();
     private bool _isOutdated;
     private long _discoveryClaimedAt;
     private TimeSpan _discoveryDelay;
@@ -65,6 +66,8 @@ internal sealed class NodePool
 
     /// <summary>Identifies the client's cluster, once a node has named it.</summary>
     public string? Incarnation => _incarnation;
+
+    public Homes Homes => _homes;
 
     public IReadOnlyList<string> Addresses
     {
@@ -115,18 +118,16 @@ internal sealed class NodePool
     {
         lock (_entries)
         {
-            if (_entries.Count == 1)
-            {
-                return null;
-            }
+            return RouteTo(_leaders.Of(container, name));
+        }
+    }
 
-            _needsTopology = true;
-            _routedRequests++;
-            _isOutdated |= _routedRequests >= LeaderRefreshRequests
-                && _time.GetElapsedTime(_leadersLearnedAt) >= LeaderRefresh;
-            string? leader = _leaders.Of(container, name);
-            Entry? entry = _entries.Find(entry => entry.Node.Address == leader);
-            return entry is { IsTrusted: true, HasAnswered: true, FailedAt: null } ? entry.Node : null;
+    /// <summary>Likewise for a home. A request without one has a leader only if there is just one shard.</summary>
+    public Node? Route(ulong? home)
+    {
+        lock (_entries)
+        {
+            return home is not null || _leaders.HasOneShard ? RouteTo(_leaders.Of(home ?? 0)) : null;
         }
     }
 
@@ -256,10 +257,26 @@ internal sealed class NodePool
         }
     }
 
+    private Node? RouteTo(string? leader)
+    {
+        if (_entries.Count == 1)
+        {
+            return null;
+        }
+
+        _needsTopology = true;
+        _routedRequests++;
+        _isOutdated |= _routedRequests >= LeaderRefreshRequests
+            && _time.GetElapsedTime(_leadersLearnedAt) >= LeaderRefresh;
+        Entry? entry = _entries.Find(entry => entry.Node.Address == leader);
+        return entry is { IsTrusted: true, HasAnswered: true, FailedAt: null } ? entry.Node : null;
+    }
+
     private void StartOver(string? incarnation)
     {
         _incarnation = incarnation;
         _leaders = Leaders.None;
+        _homes = new Homes();
         _entries.Clear();
         _entries.AddRange(_seeds.Select(seed => new Entry(seed, isSeed: true)));
         _isOutdated = true;
