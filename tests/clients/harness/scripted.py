@@ -121,7 +121,8 @@ def _result(request: Request, ending: Mapping[str, object] | None) -> Response:
     return Response(200, {"Content-Type": "application/x-ndjson"}, lines.encode())
 
 
-def _success(route: str, request: Request, state: str) -> Response:
+def _success(route: str, request: Request, state: str, home: object = None) -> Response:
+    located = {} if home is None else {"home": home}
     is_stale = option(request, "consistency") == "stale"
     match route:
         case "get":
@@ -141,13 +142,13 @@ def _success(route: str, request: Request, state: str) -> Response:
             return _json(200, {"status": "healthy"})
         case "query" if is_stale:
             read = {"consistency": "stale", "timestamp": "5", "staleMs": 5}
-            return _result(request, {"summary": {**SUMMARY, "read": read}})
+            return _result(request, {"summary": {**SUMMARY, "read": read, **located}})
         case "query" | "update":
-            return _result(request, {"summary": SUMMARY})
+            return _result(request, {"summary": SUMMARY | located})
         case "begin":
             return _json(201, {**TRANSACTION, "state": "open"})
         case "commit":
-            return _json(200, {"commitTimestamp": "7", "documents": 1, "shards": 1})
+            return _json(200, {"commitTimestamp": "7", "documents": 1, "shards": 1, **located})
         case "rollback":
             return _json(200, {"rolledBack": True})
         case "settle":
@@ -160,7 +161,7 @@ class ScriptedNodes:
     """Three nodes that share one script. A route's last answer is repeated, and a route without answers succeeds."""
 
     def __init__(self, script: Mapping[str, Sequence[str]]) -> None:
-        self._script = {route: list(answers) for route, answers in script.items()}
+        self.script = {route: list(answers) for route, answers in script.items()}
         self._stopped: set[int] = set()
         self._closing = threading.Event()
         self._lock = threading.Lock()
@@ -176,6 +177,10 @@ class ScriptedNodes:
         """The first hash, the last hash and the leader of each shard in the topology."""
         self.original_names: dict[str, str] = {}
         self.compact_containers: list[str] = []
+        self.home: object = None
+        """The member `home` of successful queries, updates and commits."""
+        self.release = threading.Event()
+        """Lets held answers go."""
         self.incarnations = ["ours"] * 3
         self.requires_login = False
         self.keeps_connections = True
@@ -186,6 +191,7 @@ class ScriptedNodes:
 
     def __exit__(self, *_: object) -> None:
         self._closing.set()
+        self.release.set()
         closers = [threading.Thread(target=server.close) for server in self._servers]
         for closer in closers:
             closer.start()
@@ -226,7 +232,7 @@ class ScriptedNodes:
         with self._lock:
             if received.route != "topology":
                 self.received.append(received)
-            answers = self._script.get(received.route, ["ok"])
+            answers = self.script.get(received.route, ["ok"])
             return answers.pop(0) if len(answers) > 1 else answers[0]
 
     def _perform(self, answer: str, node: int, route: str, request: Request) -> Response | None:
@@ -234,7 +240,12 @@ class ScriptedNodes:
             case ["ok"] if route == "topology":
                 return _json(200, self._topology(node))
             case ["ok"]:
-                return _success(route, request, "committed")
+                return _success(route, request, "committed", self.home)
+            case ["empty"]:
+                return _json(200, {"commitTimestamp": "7", "documents": 0, "shards": 0})
+            case ["held", *rest]:
+                self.release.wait()
+                return self._perform(" ".join(rest) or "drop", node, route, request)
             case ["id", transaction_id]:
                 return _json(201, {**TRANSACTION, "id": transaction_id, "state": "open"})
             case ["document", media_type, content]:
