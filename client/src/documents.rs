@@ -1,6 +1,6 @@
 //! Container and document operations.
 
-use crate::leader_cache::routes;
+use crate::leader_cache::{RequestKind, routes};
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::sign_in::Channel;
 use crate::{Client, ClientError, LoadBalancing};
@@ -267,6 +267,23 @@ impl Client {
 
     /// The leader of the document's shard, if it is known and has answered this client before.
     pub(crate) fn leader_of(&self, container: &str, name: &str) -> Option<Arc<str>> {
+        self.refresh_leaders();
+        self.inner.leaders.leader(container, name).filter(|address| self.inner.pool.trusts(address))
+    }
+
+    /// The same for the home of a query or a transaction, if the options send requests to leaders.
+    pub(crate) fn home_leader(&self, kind: RequestKind) -> Option<Arc<str>> {
+        let leaders = &self.inner.leaders;
+        if !(matches!(self.options().load_balancing, LoadBalancing::Auto | LoadBalancing::Leader)
+            && leaders.has_homes())
+        {
+            return None;
+        }
+        self.refresh_leaders();
+        leaders.home_leader(kind).filter(|address| self.inner.pool.trusts(address))
+    }
+
+    fn refresh_leaders(&self) {
         if self.inner.leaders.is_due() {
             let client = self.clone();
             tokio::spawn(async move {
@@ -276,7 +293,6 @@ impl Client {
                 }
             });
         }
-        self.inner.leaders.leader(container, name).filter(|address| self.inner.pool.trusts(address))
     }
 
     /// Stores an XML or JSON document, replacing any existing version. Equivalent to [`Client::put_document_with`] with

@@ -4,14 +4,16 @@
 //! date: then the node that gets the write passes it on, as any node does. It is refreshed beside the writes, at most
 //! once in [`REFRESH_MS`], so that no call waits for it.
 
-use crate::limits::MESSAGE_BYTES_MAX;
+use crate::limits::{HOMES_MAX, MESSAGE_BYTES_MAX};
 use crate::sign_in::Channel;
 use parking_lot::Mutex;
 use phoenixmldb_proto::admin::cluster_service_client::ClusterServiceClient;
 use phoenixmldb_proto::admin::{GetTopologyRequest, GetTopologyResponse, Topology, TopologyShard};
+use phoenixmldb_proto::v1::QueryOptions;
 use phoenixmldb_types::Partitioner;
 use phoenixmldb_types::{ContainerName, DocumentName};
 use std::collections::{HashMap, HashSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -53,8 +55,26 @@ impl Placements {
     }
 }
 
+/// Equal for requests that have the same home: the one shard on which the data model keeps their documents.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct RequestKind(u64);
+
+impl RequestKind {
+    pub(crate) fn of(identity: impl Hash) -> Self {
+        let mut hasher = DefaultHasher::new();
+        identity.hash(&mut hasher);
+        Self(hasher.finish())
+    }
+
+    pub(crate) fn of_query(query: &str, options: &QueryOptions) -> Self {
+        Self::of((query, &options.default_container, &options.shard_key))
+    }
+}
+
 #[derive(Default)]
 struct Known {
+    /// The hashes that the server has reported.
+    homes: HashMap<RequestKind, u64>,
     leaders: Vec<Leader>,
     placements: Placements,
     refreshed_at: Option<Instant>,
@@ -115,7 +135,37 @@ impl LeaderCache {
         let known = self.0.lock();
         let name = &ContainerName::parse(known.placements.name(container)).ok()?;
         let hash = Partitioner { name, is_compact: known.placements.is_compact(container) }.hash(document.as_str());
-        let leader = known.leaders.iter().find(|leader| (leader.first..=leader.last).contains(&hash))?;
+        known.leader_of(hash)
+    }
+
+    /// Takes note of the home that a successful response has reported, or of its absence.
+    pub(crate) fn learn_home(&self, kind: RequestKind, home: Option<u64>) {
+        let homes = &mut self.0.lock().homes;
+        if homes.len() >= HOMES_MAX && home.is_some() && !homes.contains_key(&kind) {
+            homes.clear();
+        }
+        match home {
+            Some(home) => homes.insert(kind, home),
+            None => homes.remove(&kind),
+        };
+    }
+
+    /// Whether any request has had a home, so that the leaders are worth knowing.
+    pub(crate) fn has_homes(&self) -> bool {
+        !self.0.lock().homes.is_empty()
+    }
+
+    /// The client address of the leader of a request's home, which is every request's in a cluster with one shard.
+    pub(crate) fn home_leader(&self, kind: RequestKind) -> Option<Arc<str>> {
+        let known = self.0.lock();
+        let only_shard = || known.leaders.first().filter(|it| (it.first, it.last) == (0, u64::MAX)).map(|it| it.first);
+        known.leader_of(known.homes.get(&kind).copied().or_else(only_shard)?)
+    }
+}
+
+impl Known {
+    fn leader_of(&self, hash: u64) -> Option<Arc<str>> {
+        let leader = self.leaders.iter().find(|leader| (leader.first..=leader.last).contains(&hash))?;
         Some(leader.address.clone())
     }
 }

@@ -49,3 +49,7 @@ pub(crate) const APPLICATION_CODE_BYTES_MAX: u64 = 16 << 20;
 
 /// Files and subfolders in the folder of an application, so that a mistyped path does not read a whole disk.
 pub(crate) const APPLICATION_ENTRIES_MAX: usize = 100_000;
+
+/// Kinds of requests whose shard a client remembers, in kinds: the queries of an application for a few hundred shard keys. Forgetting one
+/// costs a hop.
+pub(crate) const HOMES_MAX: usize = 4_096;

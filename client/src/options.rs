@@ -14,10 +14,10 @@ pub enum LoadBalancing {
     Random,
     /// The node with the lowest average latency over recent requests.
     Nearest,
-    /// The leader of the document's shard, for reads as well as writes. Requests that do not address a single document
-    /// go to the first node in the list.
+    /// The leader of the shard that has the documents of a request, for reads as well as writes. Requests that may need several
+    /// shards go to the first node in the list.
     Leader,
-    /// The leader of the document's shard for strong reads, and each node in turn for everything else.
+    /// That leader for strong reads and for transactions, and each node in turn for everything else.
     #[default]
     Auto,
 }

@@ -4,6 +4,7 @@
 
 use crate::binary::refusal;
 use crate::error::is_transport;
+use crate::leader_cache::RequestKind;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::packed_items::unpack;
 use crate::retry::is_outage;
@@ -131,8 +132,10 @@ impl Client {
         variables: Vec<Variable>,
         options: QueryOptions,
     ) -> Result<QueryResult, ClientError> {
+        let kind = RequestKind::of_query(query, &options);
         let message = execute_request(query, variables, options);
-        let read = self.run_read(None, consistency_of(&message), |channel, consistency| {
+        let leader = self.strong_reader(kind, &message);
+        let read = self.run_read(leader.as_deref(), consistency_of(&message), |channel, consistency| {
             let request = self.request(with_consistency(message.clone(), consistency));
             async move {
                 let mut stream = queries(channel).execute(request).await?.into_inner();
@@ -151,7 +154,16 @@ impl Client {
                 }
             }
         });
-        Ok(read.await?.0)
+        let (result, _) = read.await?;
+        if consistency_of(&message) != Consistency::Stale {
+            self.inner.leaders.learn_home(kind, result.summary.home);
+        }
+        Ok(result)
+    }
+
+    /// Any node serves a stale read.
+    fn strong_reader(&self, kind: RequestKind, message: &ExecuteRequest) -> Option<std::sync::Arc<str>> {
+        (consistency_of(message) != Consistency::Stale).then(|| self.home_leader(kind)).flatten()
     }
 
     /// Starts a query and streams its items as they arrive. Use this for large or slow results.
@@ -190,7 +202,9 @@ impl Client {
 
     /// With `awaits_message`, an attempt lasts until the first message, so that an error in its place is retried.
     async fn open_query(&self, message: &ExecuteRequest, awaits_message: bool) -> Result<QueryStream, ClientError> {
-        let started = self.run_read(None, consistency_of(message), |channel, consistency| {
+        let kind = message.options.as_ref().map(|options| RequestKind::of_query(&message.query, options));
+        let leader = kind.and_then(|kind| self.strong_reader(kind, message));
+        let started = self.run_read(leader.as_deref(), consistency_of(message), |channel, consistency| {
             let request = self.request(with_consistency(message.clone(), consistency));
             async move {
                 let mut stream = queries(channel).execute(request).await?.into_inner();

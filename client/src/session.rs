@@ -58,7 +58,13 @@ impl Ticket {
         let awake_ms = u64::try_from(self.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
         // The monotonic clock stops while the machine sleeps; the wall clock does not, but may be set back.
         let age_ms = awake_ms.max(wall_ms.saturating_sub(self.begun_wall_ms));
-        WriteId { session: self.session.id.to_vec().into(), sequence: self.sequence, acknowledged_below, age_ms }
+        WriteId {
+            session: self.session.id.to_vec().into(),
+            sequence: self.sequence,
+            acknowledged_below,
+            age_ms,
+            home: None,
+        }
     }
 }
 

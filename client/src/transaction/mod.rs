@@ -20,6 +20,7 @@
 
 mod calls;
 
+use crate::leader_cache::RequestKind;
 use crate::limits::{MESSAGE_BYTES_MAX, ROLLBACK_WAIT_MS};
 use crate::query::QueryResult;
 use crate::retry::Backoff;
@@ -171,7 +172,22 @@ impl Client {
     }
 
     /// Like [`Client::transaction`], with options.
-    pub async fn transaction_with<T, F, Fut>(&self, options: TransactionOptions, mut work: F) -> Result<T, ClientError>
+    pub async fn transaction_with<T, F, Fut>(&self, options: TransactionOptions, work: F) -> Result<T, ClientError>
+    where
+        F: FnMut(Arc<Transaction>) -> Fut,
+        Fut: Future<Output = Result<T, ClientError>>,
+    {
+        // The closures of one function share a name, but rarely a size.
+        self.run_transaction(RequestKind::of((std::any::type_name::<F>(), size_of::<Fut>())), options, work).await
+    }
+
+    /// Begins where the last transaction of this kind had its documents.
+    async fn run_transaction<T, F, Fut>(
+        &self,
+        kind: RequestKind,
+        options: TransactionOptions,
+        mut work: F,
+    ) -> Result<T, ClientError>
     where
         F: FnMut(Arc<Transaction>) -> Fut,
         Fut: Future<Output = Result<T, ClientError>>,
@@ -183,16 +199,22 @@ impl Client {
             at_leader: true,
             ..begin_request(&options)
         };
+        let mut has_lost = false;
         // Another node would forward a retry to the one that knows its conflict.
         let mut coordinator = None::<String>;
         loop {
-            let txn = Arc::new(self.begin_on(coordinator.take().as_deref(), begin.clone()).await?);
+            let node = coordinator.take().map(Arc::from).or_else(|| self.home_leader(kind));
+            let txn = Arc::new(self.begin_on(node.as_deref(), begin.clone()).await?);
             let address = txn.node().map(str::to_owned);
             let transaction_id = txn.info.transaction_id.clone();
             let ended = match work(txn.clone()).await {
                 Ok(value) => match txn.end().await {
                     // The outcome is forgotten, because the transaction is too old. It may have been committed.
                     Err(error) if error.code() == Some(Code::TxnNotFound) => return Err(error),
+                    Ok(commit) if commit.documents > 0 => {
+                        self.inner.leaders.learn_home(kind, commit.home);
+                        Ok(value)
+                    }
                     ended => ended.map(|_| value),
                 },
                 Err(error) => {
@@ -208,6 +230,7 @@ impl Client {
                 Err(error) => error,
             };
             let lost = error.code() == Some(Code::TxnConflict);
+            let is_first_conflict = lost && !std::mem::replace(&mut has_lost, true);
             coordinator = address.filter(|_| lost);
             begin.retry_of = if lost { transaction_id } else { String::new() };
             let backoff = if lost { &mut after_conflicts } else { &mut after_failures };
@@ -216,7 +239,10 @@ impl Client {
             let again = begins_again(&error) && (self.retries_without_quorum || !lacks_quorum);
             let wait = if again { backoff.next_wait() } else { None };
             let Some(wait) = wait else { return Err(error) };
-            tokio::time::sleep(wait.max(error.overload_delay())).await;
+            // The first retry waits in the queue of the contended documents instead.
+            if !is_first_conflict {
+                tokio::time::sleep(wait.max(error.overload_delay())).await;
+            }
         }
     }
 
@@ -234,7 +260,7 @@ impl Client {
         variables: Vec<Variable>,
         options: QueryOptions,
     ) -> Result<QueryResult, ClientError> {
-        self.transaction(|txn| {
+        self.run_transaction(RequestKind::of_query(query, &options), TransactionOptions::default(), |txn| {
             let (variables, options) = (variables.clone(), options.clone());
             async move { txn.execute_with(query, variables, options).await }
         })
@@ -361,6 +387,7 @@ impl Transaction {
                 commit_timestamp: info.commit_timestamp,
                 documents: 0,
                 replayed: false,
+                home: None,
                 shards: info.shards.len() as u32,
             }),
             Ok(info) if info.state == "aborted" => {

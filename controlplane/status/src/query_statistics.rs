@@ -43,6 +43,26 @@ pub fn advice(shape: &ShapeStatistics) -> Option<String> {
     (!shape.advice.is_empty()).then(|| format!("to ask fewer shards: {}", one_line(&shape.advice)))
 }
 
+/// Conflicts for each commit from which another data model is worth the effort, in percent: below that, retries cost little.
+const CONTENDED_PERCENT_MIN: u64 = 10;
+
+/// The mean number of shards that the commits of a shape have changed, with one decimal; `None` without commits.
+#[must_use]
+pub fn shards_per_commit(shape: &ShapeStatistics) -> Option<String> {
+    (shape.commits > 0).then(|| format!("{:.1}", shape.committed_shards as f64 / shape.commits as f64))
+}
+
+/// One sentence for a shape whose commits conflict often, and span shards.
+#[must_use]
+pub fn contention_advice(shape: &ShapeStatistics) -> Option<String> {
+    let is_contended = shape.conflicts.saturating_mul(100) >= shape.commits.saturating_mul(CONTENDED_PERCENT_MIN);
+    let shards = shards_per_commit(shape).filter(|_| is_contended && shape.committed_shards > shape.commits)?;
+    Some(format!(
+        "its commits conflict, and change {shards} shards each; keep their documents on one shard: create the first container with \
+         --shard-key-path or --compact, and the others with --colocate-with"
+    ))
+}
+
 #[must_use]
 pub fn figures(shape: &ShapeStatistics) -> [String; 11] {
     [
@@ -114,7 +134,12 @@ pub fn to_json(statistics: &ListQueryStatisticsResponse) -> Value {
             "overloaded": shape.overloaded,
             "idleMs": shape.idle_ms,
             "shardsVisited": shape.shards_visited,
+            "commits": shape.commits,
+            "committedShards": shape.committed_shards,
         });
+        if let Some(advice) = contention_advice(shape) {
+            value["contentionAdvice"] = json!(advice);
+        }
         if !shape.advice.is_empty() {
             value["advice"] = json!(shape.advice);
         }
@@ -134,6 +159,15 @@ pub fn to_json(statistics: &ListQueryStatisticsResponse) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_commits_that_conflict_and_span_shards_get_advice() {
+        let advice = |(conflicts, commits, committed_shards)| {
+            contention_advice(&ShapeStatistics { conflicts, commits, committed_shards, ..Default::default() })
+        };
+        assert!(advice((80, 100, 550)).unwrap().contains("change 5.5 shards each"));
+        assert_eq!([(1, 100, 550), (80, 100, 100), (80, 0, 0)].map(advice), [None, None, None]);
+    }
 
     #[test]
     fn a_label_begins_with_the_body_of_the_query() {

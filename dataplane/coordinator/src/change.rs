@@ -27,6 +27,11 @@ impl DocumentKey {
         self.container == container && self.name.as_str().starts_with(folder)
     }
 
+    /// The key of the document's entry in the name directory.
+    pub(crate) fn directory_entry(&self) -> Self {
+        Self { container: self.container.directory(), name: self.name.clone() }
+    }
+
     /// The container in which the document was found by the name `known_as`. Error: it has since been deleted or
     /// renamed. The indexes and the shard key of its successor must not be applied to the document.
     pub fn present_container(
@@ -65,6 +70,29 @@ pub(crate) enum ShardChange {
     DirectoryEntry(DocumentKey, Option<Placement>),
     /// Changes an entry of a value directory, which is given by its place in the commit's list.
     ValueEntry(usize),
+}
+
+impl ShardChange {
+    pub(crate) const fn is_directory_entry(&self) -> bool {
+        matches!(self, Self::DirectoryEntry(..))
+    }
+
+    /// The document or directory entry that it changes. `None` for an entry of a value directory.
+    pub(crate) fn key(&self) -> Option<DocumentKey> {
+        match self {
+            Self::Document(key) | Self::MoveIn(key, _) | Self::MoveOut(key) => Some(key.clone()),
+            Self::DirectoryEntry(key, _) => Some(key.directory_entry()),
+            Self::ValueEntry(_) => None,
+        }
+    }
+}
+
+/// The one shard on which the data model keeps the documents of a request, so that similar requests should go to its leader.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Home {
+    pub hash: u64,
+    /// A request with another shard key has another home.
+    pub is_by_key: bool,
 }
 
 /// The parts of a write by shard, the document itself first. `entry` is what the container's directory says before the

@@ -11,7 +11,9 @@ use crate::shards::remote_reads::RemoteReads;
 use crate::shards::retry::{RequestKind, ask_any, ask_leader};
 use crate::shards::router::Router;
 use crate::snapshot_pins::SnapshotPins;
+use crate::transactions::active::{ActiveTransaction, Replay};
 use crate::transactions::attempt::RecentConflicts;
+use crate::transactions::read_log::ReadLog;
 use crate::transactions::table::TransactionTable;
 use crate::value_directories::budget::EntryAdmission;
 use phoenixmldb_access::{Call, Permission, Permissions};
@@ -53,6 +55,10 @@ pub struct Coordinator {
     /// The shards that a stale read may use.
     coverage: Option<Arc<Coverage>>,
     idempotency_key: Option<IdempotencyKey>,
+    /// Takes the place of the transaction with the same handle.
+    replay: Option<Replay>,
+    /// That of the transaction for which documents are read.
+    read_log: Option<Arc<ReadLog>>,
     /// The request that is served: who has sent it, and what it needs on the containers that it names.
     call: Call,
 }
@@ -106,6 +112,8 @@ impl Coordinator {
             upload_shard: None,
             coverage: None,
             idempotency_key: None,
+            replay: None,
+            read_log: None,
             call: Call::unrestricted(),
         }
     }
@@ -208,6 +216,32 @@ impl Coordinator {
 
     pub fn given_timestamp(&self) -> Option<Timestamp> {
         self.given_timestamp
+    }
+
+    /// For a call that repeats a statement.
+    #[must_use]
+    pub fn in_replay(self, replay: &Replay) -> Self {
+        Self { replay: Some(replay.clone()), ..self }
+    }
+
+    pub(crate) const fn replay(&self) -> Option<&Replay> {
+        self.replay.as_ref()
+    }
+
+    /// A clone whose reads by name are those of a transaction, and may therefore leave its snapshot. What they return must not be
+    /// cached, unless [`Self::keep_snapshot`] allows it.
+    #[must_use]
+    pub fn reading_for(&self, transaction: Option<&ActiveTransaction>) -> Self {
+        Self { read_log: transaction.and_then(|it| it.read_log.get().cloned()), ..self.clone() }
+    }
+
+    pub(crate) fn read_log(&self, read: Read) -> Option<&ReadLog> {
+        self.read_log.as_deref().filter(|log| log.covers(read))
+    }
+
+    /// Keeps the transaction to its snapshot. False if it has left that already, and so cannot commit.
+    pub fn keep_snapshot(&self) -> bool {
+        self.read_log.as_ref().is_none_or(|log| log.keep_snapshot())
     }
 
     /// For a request whose write id stands for an idempotency key.

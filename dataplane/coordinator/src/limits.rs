@@ -216,9 +216,18 @@ pub const LOCAL_READ_PREPARATION_MS_MAX: u64 = 1_000;
 /// that has died.
 pub const RESERVATION_MS_MIN: u64 = 2_000;
 
-/// Oldest request to the oracle whose spare timestamp a retry uses, in milliseconds: a round trip between distant regions. The
-/// deadline of a commit is computed from its snapshot, and comes this much earlier.
-pub const SPARE_TIMESTAMP_AGE_MS_MAX: u64 = 250;
+/// Replays of one transaction, in replays: the second reserves all its documents, and later ones follow failures of their predecessors.
+pub const REPLAYS_MAX: u32 = 4;
+
+/// Longest transaction that is replayed, and the time for one replay, in milliseconds: several fit into the time of a commit, and a
+/// longer one gains little from it.
+pub const REPLAY_MS_MAX: u64 = 1_000;
+
+/// The requests and answers of a client's transaction that are kept for a replay, in bytes: dozens of statements on small documents.
+pub const REPLAYED_BYTES_MAX: usize = 128 << 10;
+
+/// Documents that a retry reads before it is asked for them, in documents: an order with its lines.
+pub const RETRY_PREFETCHES_MAX: usize = 32;
 
 /// Longest wait for a release, in milliseconds: a round trip. The reservation expires anyway.
 pub const RELEASE_WAIT_MS_MAX: u64 = 500;

@@ -18,7 +18,7 @@ impl Coordinator {
     }
 
     pub fn follows(&self, shard: ShardId) -> bool {
-        self.router().leader(shard).as_ref() != Some(self.router().own()) && self.router().hosts(shard)
+        !self.router().leads(shard) && self.router().hosts(shard)
     }
 
     pub fn own_node(&self) -> Option<MapNode> {

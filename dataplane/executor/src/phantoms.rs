@@ -13,7 +13,7 @@ use crate::tuples::run_over;
 use phoenixmldb_protocol::transport::{FragmentRequest, Output, RefreshRequest, Stored, TransportError};
 use phoenixmldb_protocol::trees;
 use phoenixmldb_runtime::blocking::run_blocking;
-use phoenixmldb_shard::txn::{Intent, ReadSet, lock, validation};
+use phoenixmldb_shard::txn::{Intent, ReadSet, basis, lock, validation};
 use phoenixmldb_shard::{Change, Refusal};
 use phoenixmldb_store::mvcc::{self, Record};
 use phoenixmldb_store::{EncodedDocument, keyspace, version_gc};
@@ -314,7 +314,7 @@ pub fn first_phantom(reader: &ShardReader, request: RefreshRequest<'_>) -> Resul
             if let Some(record) = record.filter(|record| record.commit_ts() > request.since)
                 && validator.matters(&name, Version::of_record(&name, &record))?
             {
-                return Ok(Some(validation::conflict_with(container, name, &record)));
+                return Ok(Some(basis::conflict_with(container, name, &record)));
             }
         }
         for (_, name, lock) in locks {

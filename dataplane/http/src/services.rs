@@ -193,11 +193,7 @@ impl Services {
 }
 
 impl Caller for Services {
-    fn admit<'a>(
-        &'a self,
-        path: &'static str,
-        extensions: &'a mut Extensions,
-    ) -> Pending<'a, Result<Arc<dyn Admission>, Status>> {
+    fn describe(&self, extensions: &mut Extensions) {
         if let Some(connection) = &self.connection {
             extensions.insert(connection.clone());
         }
@@ -210,6 +206,14 @@ impl Caller for Services {
         if let Some(invocation) = &self.invocation {
             extensions.insert(invocation.clone());
         }
+    }
+
+    fn admit<'a>(
+        &'a self,
+        path: &'static str,
+        extensions: &'a mut Extensions,
+    ) -> Pending<'a, Result<Arc<dyn Admission>, Status>> {
+        self.describe(extensions);
         match self.backend.gate.as_ref().filter(|_| !self.is_internal) {
             Some(gate) => gate.admit(path, self.authorization.as_ref(), extensions),
             None => {

@@ -120,15 +120,17 @@ pub(crate) fn summary(summary: &QuerySummary, commit_timestamp: Option<u64>) -> 
         "documentsChanged": summary.documents_changed,
         "hints": (!summary.hints.is_empty()).then(|| Value::from_iter(summary.hints.iter().map(hint))),
         "commitTimestamp": commit_timestamp.map(|timestamp| timestamp.to_string()),
+        "home": summary.home.map(|hash| hash.to_string()),
     }));
     let after_shards = with_list(after_shards, "warnings", &summary.warnings);
     Summary { before_shards, shards: summary.shards.iter().map(shard).collect(), after_shards }
 }
 
 pub(crate) fn commit(commit: &CommitTransactionResponse) -> Value {
-    json!({
+    without_nulls(json!({
         "commitTimestamp": commit.commit_timestamp.to_string(),
         "documents": commit.documents,
         "shards": commit.shards,
-    })
+        "home": commit.home.map(|hash| hash.to_string()),
+    }))
 }

@@ -19,8 +19,14 @@ pub(crate) fn digest<T: AsRef<[u8]>>(parts: impl IntoIterator<Item = T>) -> Byte
 }
 
 fn parse(text: &str) -> Option<WriteId> {
-    let [session, sequence, acknowledged_below, age_ms] = text.split('.').collect::<Vec<_>>()[..] else { return None };
+    let parts = Vec::from_iter(text.split('.'));
+    let [session, sequence, acknowledged_below, age_ms, ref home @ ..] = parts[..] else { return None };
     Some(WriteId {
+        home: match home {
+            [] => None,
+            [home] => Some(home.parse().ok()?),
+            _ => return None,
+        },
         session: hex::decode(session).ok().filter(|session| session.len() == 16)?.into(),
         sequence: sequence.parse().ok().filter(|sequence| *sequence > 0)?,
         acknowledged_below: acknowledged_below.parse().ok()?,
@@ -34,8 +40,7 @@ pub(crate) async fn of(context: &Context) -> Result<Option<WriteId>, Problem> {
         (None, None) => return Ok(None),
         (Some(_), Some(_)) => return Err(Problem::invalid("send Idempotency-Key or Phoenixml-Write-Id, not both")),
         (Some(id), None) => {
-            let expected =
-                "32 hexadecimal digits, a sequence number from 1, acknowledgedBelow and ageMs, joined by dots";
+            let expected = "32 hexadecimal digits, a sequence number from 1, acknowledgedBelow, ageMs and optionally home, joined by dots";
             return parse(id).map(Some).ok_or_else(|| wrong_value("Phoenixml-Write-Id", id, expected));
         }
         (None, Some(key)) => key,
@@ -64,7 +69,7 @@ pub(crate) async fn of_endpoint(context: &Context) -> Result<Option<WriteId>, Pr
 /// The id of a further write that the same request makes.
 pub(crate) fn derived(id: &WriteId, purpose: &[u8]) -> WriteId {
     let session = digest([&id.session[..], &id.sequence.to_be_bytes(), purpose]);
-    WriteId { session, sequence: 1, acknowledged_below: 0, age_ms: id.age_ms }
+    WriteId { session, sequence: 1, acknowledged_below: 0, age_ms: id.age_ms, home: None }
 }
 
 /// The id of a change to containers or indexes. The control plane does not compare requests, so the id covers the
@@ -81,9 +86,18 @@ mod tests {
     #[test]
     fn a_write_id_has_a_session_and_three_numbers() {
         let session = "000102030405060708090a0b0c0d0E0F";
-        let expected = WriteId { session: (0..16).collect(), sequence: 7, acknowledged_below: 5, age_ms: 30 };
+        let expected =
+            WriteId { session: (0..16).collect(), sequence: 7, acknowledged_below: 5, age_ms: 30, home: None };
+        assert_eq!(parse(&format!("{session}.7.5.30.9")), Some(WriteId { home: Some(9), ..expected.clone() }));
         assert_eq!(parse(&format!("{session}.7.5.30")), Some(expected));
-        for malformed in [format!("{session}.0.0.0"), format!("{session}.1.0"), "ab.1.0.0".to_owned(), String::new()] {
+        for malformed in [
+            format!("{session}.1.0.0.-1"),
+            format!("{session}.1.0.0.1.1"),
+            format!("{session}.0.0.0"),
+            format!("{session}.1.0"),
+            "ab.1.0.0".to_owned(),
+            String::new(),
+        ] {
             assert_eq!(parse(&malformed), None, "{malformed}");
         }
     }

@@ -14,7 +14,7 @@ use crate::metrics::document_counts::{Counting, DocumentCounts};
 use crate::migrations::Migrations;
 use crate::reclaim::{CacheSweep, DiskReclaimer};
 use crate::replicas::Replicas;
-use crate::replicas::oracle_zone::OraclePlacement;
+use crate::replicas::oracle_placement::OraclePlacement;
 use phoenixmldb_coordinator::ControlPlane;
 use phoenixmldb_engine::Engine;
 use phoenixmldb_raft::Groups;

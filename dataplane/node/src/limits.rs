@@ -221,6 +221,10 @@ pub const SNAPSHOT_WRITE_REST_PERCENT: u32 = 200;
 /// election of the record's shard.
 pub const LOCK_WAIT_MS: u64 = 2_000;
 
+/// Time after which a request that waits for a lock looks at it again without being woken, in milliseconds: an ordinary commit has
+/// resolved its locks by then.
+pub const LOCK_POLL_MS: u64 = 20;
+
 /// Time for which a strong get waits for a transaction that has locked its document, before it pushes the transaction
 /// above itself, in milliseconds: far longer than a commit takes, and short enough if its coordinator has failed.
 pub const DECISION_WAIT_MS_MAX: u64 = 200;
@@ -548,9 +552,20 @@ pub const PATIENCE_DOUBLINGS_MAX: u32 = 3;
 /// Longest pause after the repair of a loss of data has failed, in milliseconds: it usually waits for another shard to return.
 pub const LOSS_REPAIR_PAUSE_MS_MAX: u64 = 8_000;
 
-/// Largest summary of a forwarded update that commits without waiting for its sender, in bytes: the statistics of some hundred
-/// shards. A write ID stores it in the log, and the sender would shorten a larger one.
-pub const EARLY_COMMIT_SUMMARY_BYTES_MAX: usize = 32 << 10;
+/// Memory for the shards on which kinds of updates have their documents, in bytes: thousands of queries and shard keys.
+pub const HOMES_BYTES_MAX: u64 = 2 << 20;
+
+/// Size of one such entry, in bytes.
+pub const HOME_ENTRY_BYTES: u64 = 64;
+
+/// Time over which the leader of the oracle compares the writes of the nodes, in milliseconds: longer than a burst of a few requests.
+pub const ORACLE_FOLLOW_MS: u64 = 2_000;
+
+/// Fewest writes that draw the oracle to their node, in log entries per second: below that, a change of leaders costs more than it saves.
+pub const ORACLE_FOLLOW_ENTRIES_PER_S_MIN: u64 = 20;
+
+/// Smallest share of all writes that draws the oracle to a node, in percent: balanced leaders never reach it.
+pub const ORACLE_FOLLOW_PERCENT_MIN: u64 = 75;
 
 /// Documents of a container on a shard from which it gets columns, in documents: fewer are read in about a millisecond.
 pub const COLUMN_DOCUMENTS_MIN: usize = 256;

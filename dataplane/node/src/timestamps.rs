@@ -5,7 +5,6 @@
 
 use crate::limits::{ORACLE_PAUSE_MS, ORACLE_WAIT_MS, OVERLAPPING_GRANTS_MAX, TIMESTAMP_WAITERS_MAX};
 use async_trait::async_trait;
-use parking_lot::Mutex;
 use phoenixmldb_raft::limits::DISTANT_ROUND_TRIP_MS_MIN;
 use phoenixmldb_shard::limits::GRANT_MAX;
 use phoenixmldb_types::Timestamp;
@@ -37,41 +36,6 @@ pub trait ClockSource: Send + Sync + 'static {
 #[derive(Clone)]
 pub struct Timestamps {
     queue: mpsc::Sender<Caller>,
-    source: Arc<WithSpare>,
-}
-
-struct Spare {
-    timestamp: Timestamp,
-    requested: Instant,
-}
-
-/// Asks for one timestamp more than is needed. A writer that has waited for a commit on this node can use it as its snapshot.
-struct WithSpare {
-    source: Arc<dyn ClockSource>,
-    spare: Mutex<Option<Spare>>,
-}
-
-#[async_trait]
-impl ClockSource for WithSpare {
-    async fn grant(&self, count: u32) -> Result<Timestamp, String> {
-        let requested = Instant::now();
-        let has_room = count < GRANT_MAX;
-        let first = self.source.grant(count + u32::from(has_room)).await?;
-        let mut spare = self.spare.lock();
-        // The answers to overlapping requests arrive in any order.
-        if spare.as_ref().is_none_or(|known| known.requested <= requested) {
-            *spare = has_room.then_some(Spare { timestamp: Timestamp(first.0 + u64::from(count)), requested });
-        }
-        Ok(first)
-    }
-
-    fn distance(&self) -> Duration {
-        self.source.distance()
-    }
-
-    fn wait_limit(&self) -> Duration {
-        self.source.wait_limit()
-    }
 }
 
 struct Caller {
@@ -85,14 +49,8 @@ impl Timestamps {
     #[must_use]
     pub fn start(source: Arc<dyn ClockSource>, runtime: &tokio::runtime::Handle) -> Self {
         let (queue, waiting) = mpsc::channel(TIMESTAMP_WAITERS_MAX);
-        let source = Arc::new(WithSpare { source, spare: Mutex::default() });
-        runtime.spawn(serve(source.clone(), waiting));
-        Self { queue, source }
-    }
-
-    /// The unused timestamp of the latest request, if that was sent after `since`. Only one caller gets it.
-    pub(crate) fn take_spare(&self, since: Instant) -> Option<Timestamp> {
-        self.source.spare.lock().take_if(|spare| spare.requested > since).map(|spare| spare.timestamp)
+        runtime.spawn(serve(source, waiting));
+        Self { queue }
     }
 
     /// Returns a timestamp larger than every timestamp given out before the call. Cancel safe.
@@ -214,6 +172,7 @@ fn expire(callers: &mut VecDeque<Caller>, limit: Duration, reason: &str) -> usiz
 #[cfg(test)]
 mod tests {
     use super::*;
+    use parking_lot::Mutex;
 
     /// Gives out timestamps from a counter and records how many were asked for. Each request waits for a permit.
     struct Counter {
@@ -255,20 +214,8 @@ mod tests {
         }
         assert_eq!(got[0], 100, "a caller never joins a request that is under way");
         got.sort_unstable();
-        assert_eq!(got, [100, 102, 103, 104, 105, 106]);
-        assert_eq!(counter.state.lock().1, [2, 6], "each request includes a spare");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_spare_serves_one_caller_that_arrived_before_its_request() {
-        let counter = Arc::new(Counter { state: Mutex::new((100, vec![])), permits: tokio::sync::Semaphore::new(1) });
-        let timestamps = Timestamps::start(counter, &tokio::runtime::Handle::current());
-        let before = Instant::now();
-        tokio::time::advance(Duration::from_millis(1)).await;
-        assert_eq!(timestamps.next().await, Ok(Timestamp(100)));
-        assert_eq!(timestamps.take_spare(Instant::now()), None);
-        assert_eq!(timestamps.take_spare(before), Some(Timestamp(101)));
-        assert_eq!(timestamps.take_spare(before), None);
+        assert_eq!(got, [100, 101, 102, 103, 104, 105]);
+        assert_eq!(counter.state.lock().1, [1, 5]);
     }
 
     /// Answers nothing until it returns, and then needs 5 ms for each request.

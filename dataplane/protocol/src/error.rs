@@ -243,6 +243,7 @@ pub enum CoordinatorError {
     #[error("{container}/{document} {}", match (winner, version) {
         (Some(winner), 0) => format!("is being modified by transaction {winner}"),
         (Some(winner), version) => format!("was modified by transaction {winner}, committed at {version}"),
+        (None, 0) => "is being modified by a concurrent transaction".to_owned(),
         (None, version) => format!("was modified at {version}, after the transaction began"),
     })]
     TransactionConflict {

@@ -14,6 +14,8 @@ pub struct QueryCosts {
     pub conflicts: u64,
     pub errors: u64,
     pub overloaded: u64,
+    pub commits: u64,
+    pub committed_shards: u64,
 }
 
 impl QueryCosts {
@@ -28,6 +30,8 @@ impl QueryCosts {
             conflicts: self.conflicts.saturating_add(other.conflicts),
             errors: self.errors.saturating_add(other.errors),
             overloaded: self.overloaded.saturating_add(other.overloaded),
+            commits: self.commits.saturating_add(other.commits),
+            committed_shards: self.committed_shards.saturating_add(other.committed_shards),
         };
     }
 }

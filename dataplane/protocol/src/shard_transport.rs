@@ -2,8 +2,8 @@
 
 use crate::calls::{Call, Request, Response};
 use crate::transport::{
-    DocumentStream, FragmentRequest, FragmentStart, FragmentStream, LostContact, PageRequest, Read, ReadRequest,
-    RefreshRequest, Served, ShardPage, Stored, TransportError, Validation,
+    DocumentStream, FragmentRequest, FragmentStart, FragmentStream, LostContact, PageRequest, Proposed, Read,
+    ReadRequest, RefreshRequest, Served, ShardPage, Stored, TransportError, Validation,
 };
 use async_trait::async_trait;
 use phoenixmldb_shard::txn::ReadSet;
@@ -137,8 +137,8 @@ pub trait ShardTransport: Prober + Send + 'static {
     /// A timestamp that is larger than every timestamp given out before the call.
     async fn timestamp(&self, limit: Duration) -> Result<Timestamp, String>;
 
-    /// An unused timestamp that is larger than all that were issued before `since`, if this node has one without asking.
-    fn spare_timestamp(&self, _since: tokio::time::Instant) -> Option<Timestamp> {
+    /// The newest undecided change of a document, if this node leads its shard and a transaction can build on that change.
+    fn proposed(&self, _shard: ShardId, _container: ContainerId, _name: &DocumentName) -> Option<Proposed> {
         None
     }
 }

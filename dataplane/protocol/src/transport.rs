@@ -113,6 +113,15 @@ impl ContentWanted {
     }
 }
 
+/// A change of a document that a chained commit has proposed, and that is not decided yet.
+#[derive(Clone, Debug)]
+pub struct Proposed {
+    /// That of the transaction which has proposed it.
+    pub start_ts: Timestamp,
+    /// All blocks and the metadata; `None` for a deletion.
+    pub content: Option<EncodedDocument>,
+}
+
 /// Blocks of one version of a document. A version never changes, so any replica that has it may answer.
 #[derive(Clone, Debug)]
 pub struct BlocksRequest {
@@ -335,6 +344,23 @@ pub struct Stored {
     pub placed_by: Option<u64>,
     /// Present exactly for a binary document.
     pub media_type: Option<phoenixmldb_types::MediaType>,
+}
+
+impl Stored {
+    /// The facts about content that has no version and no times yet.
+    #[must_use]
+    pub fn uncommitted(name: DocumentName, content: &EncodedDocument) -> Self {
+        Self {
+            name,
+            version: Timestamp::ZERO,
+            created: Timestamp::ZERO,
+            bytes: content.text_bytes,
+            nodes: content.nodes,
+            content_hash: content.content_hash,
+            placed_by: content.placement.map(|placement| placement.hash),
+            media_type: content.media_type.clone(),
+        }
+    }
 }
 
 /// A page of documents of one shard.

@@ -166,13 +166,19 @@ impl QueryRun<'_> {
             write_index,
             is_updating: compiled.planned.query().is_updating(),
         };
-        let mut resolver = Arc::new(ClusterResolver::new(coordinator.clone(), scope).for_endpoint(request));
+        let reading = coordinator.with(coordinator.reading_for(self.transaction.as_deref()));
+        if compiled.planned.mentions_collections() {
+            reading.keep_snapshot();
+        }
+        let mut resolver = Arc::new(ClusterResolver::new(reading, scope).for_endpoint(request));
         if self.may_respond() {
             resolver.shards.may_deliver.store(false, Ordering::Relaxed);
         }
         let ended = self.produce(&mut resolver, &mut guard, output).await;
         let reader = resolver.reader();
         reader.statistics.lock().report(&mut output.summary);
+        // Any replica serves a stale read.
+        output.summary.home = reader.home.lock().flatten().filter(|_| !is_stale).map(|home| home.hash);
         if request.profile && ended.is_ok() {
             output.summary.plan = profile(compiled, request, reader).await?;
         }

@@ -84,6 +84,8 @@ pub struct Summary {
     pub served: Served,
     /// Number of documents changed. The changes are visible after the commit of the transaction.
     pub documents_changed: u64,
+    /// The hash of the query's [home](phoenixmldb_coordinator::Home), if it has one.
+    pub home: Option<u64>,
     /// The first schema warnings about them.
     pub warnings: Vec<Violation>,
     pub hints: Vec<Hint>,

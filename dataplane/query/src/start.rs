@@ -80,7 +80,8 @@ impl QueryCoordinator {
 
     /// The modules that a query can import. Must be called on the runtime.
     pub(crate) fn modules(&self, request: &QueryRequest, deadline: Instant) -> StoredModules {
-        let (coordinator, runtime) = (self.clone(), Runtime::current());
+        // Compiled code is cached, so it must not come from undecided changes.
+        let (coordinator, runtime) = (self.with(self.reading_for(None)), Runtime::current());
         let (consistency, at) = (request.consistency, request.at);
         let endpoint_code = request.invocation.as_ref().map(|invocation| invocation.code.clone());
         let (versions, failure) = Default::default();

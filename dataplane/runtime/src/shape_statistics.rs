@@ -136,6 +136,17 @@ impl ShapeStatistics {
         }
     }
 
+    /// Counts a commit that has changed so many shards, in the row of each query of its transaction.
+    pub fn record_commit(&self, calls: &BTreeMap<u64, u64>, shards: u64) {
+        let mut shapes = self.shapes.lock();
+        for id in calls.keys() {
+            if let Some(Row { value: Shape { costs, .. }, .. }) = shapes.rows.get_mut(id) {
+                costs.commits += 1;
+                costs.committed_shards += shards;
+            }
+        }
+    }
+
     pub fn record_contention(&self, container: &str, document: &str) {
         *self.conflicts.lock().charge((container.to_owned(), document.to_owned()), 0, || 0) += 1;
     }

@@ -59,8 +59,16 @@ mod tests {
         let reads = ReadSet::default();
         let participants = vec![ShardId(3), ShardId(7)];
         let alone = TxnCommand::CommitOnePhase { txn, epoch, commit_ts, deadline, intents: vec![], reads, stamp: None };
-        let last =
-            TxnCommand::CommitLast { receipt: None, txn, epoch, commit_ts, deadline, participants, intents: vec![] };
+        let last = TxnCommand::CommitLast {
+            receipt: None,
+            txn,
+            epoch,
+            commit_ts,
+            deadline,
+            participants,
+            intents: vec![],
+            bases: vec![],
+        };
         [
             ShardCommand::Write { epoch, container: ContainerId(2), commit_ts, session: None, ops: vec![] },
             ShardCommand::Transaction(alone),

@@ -24,6 +24,13 @@ impl ShardCommand {
             Self::Reservation(
                 ReservationCommand::Hold(..) | ReservationCommand::Confirm { .. } | ReservationCommand::Cancel(_),
             ) => Some(Feature::HeldCommits),
+            Self::Transaction(step) | Self::Reservation(ReservationCommand::Step(_, step)) if step.is_chained() => {
+                Some(Feature::ChainedCommits)
+            }
+            Self::Reservation(ReservationCommand::Turn { .. }) => Some(Feature::ChainedCommits),
+            Self::Reservation(ReservationCommand::Reserve { shared, .. }) if !shared.is_empty() => {
+                Some(Feature::ChainedCommits)
+            }
             Self::Transaction(
                 TxnCommand::Prepare { .. }
                 | TxnCommand::CommitOnePhase { .. }

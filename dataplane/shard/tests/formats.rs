@@ -210,6 +210,7 @@ fn steps_of_transactions_keep_their_bytes() {
     check(resolve(None, false), &format!("06 {TXN_BYTES} 0000000000000000 00"));
     check(TxnCommand::Forget { below: at }, "07 0000000000000002");
     let last = TxnCommand::CommitLast {
+        bases: Vec::new(),
         receipt: None,
         txn: TXN,
         epoch: Epoch(1),
@@ -219,7 +220,17 @@ fn steps_of_transactions_keep_their_bytes() {
         intents: intents(),
     };
     let times = "0000000000000001 0000000000000002 0000000000000003";
-    check(last, &format!("09 {TXN_BYTES} {times} 02 00000003 00000004 {changes}"));
+    check(last.clone(), &format!("09 {TXN_BYTES} {times} 02 00000003 00000004 {changes}"));
+    let mut chained = last;
+    if let TxnCommand::CommitLast { bases, .. } = &mut chained {
+        use phoenixmldb_shard::txn::{Basis, Seen};
+        let name = DocumentName::parse("a").unwrap();
+        let basis = |seen| Basis { container: ContainerId(1), name: name.clone(), seen };
+        bases.extend([Seen::Absent, Seen::Version(at), Seen::Proposal(at)].map(basis));
+    }
+    let (document, two) = ("0000000000000001 01 61", "0000000000000002");
+    let bases = format!("03 {document} 00 {document} 01 {two} {document} 02 {two}");
+    check(chained, &format!("0E {TXN_BYTES} {times} 02 00000003 00000004 {changes} {bases}"));
     check(TxnCommand::Finish { starts: vec![at] }, "0A 01 0000000000000002");
 }
 
@@ -316,6 +327,7 @@ fn delegated_write_ids_keep_their_bytes() {
     assert_eq!(Outcome::from_bytes(&outcome.to_bytes()).unwrap(), outcome);
     let commit = phoenixmldb_shard::Committed { commit_ts: at, documents: 3, shards: vec![], result: vec![] };
     let last = TxnCommand::CommitLast {
+        bases: Vec::new(),
         receipt: Some(Box::new(phoenixmldb_shard::txn::Receipt { stamp: STAMP, commit })),
         txn: TXN,
         epoch: Epoch(1),

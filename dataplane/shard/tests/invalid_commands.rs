@@ -187,7 +187,7 @@ fn step() -> impl Strategy<Value = TxnCommand> {
         1 => (transaction(), timestamp()).prop_map(|(txn, now)| TxnCommand::Abort { txn, now }),
         1 => (transaction(), timestamp()).prop_map(|(txn, min_commit_ts)| TxnCommand::Push { txn, min_commit_ts }),
         2 => (transaction(), timestamp(), timestamp(), intents()).prop_map(move |(txn, commit_ts, deadline, intents)| {
-            TxnCommand::CommitLast { receipt: None, txn, epoch, commit_ts, deadline, participants: vec![SHARD], intents }
+            TxnCommand::CommitLast { bases: Vec::new(), receipt: None, txn, epoch, commit_ts, deadline, participants: vec![SHARD], intents }
         }),
         1 => timestamp().prop_map(|start| TxnCommand::Finish { starts: vec![start] }),
         1 => timestamp().prop_map(|below| TxnCommand::Forget { below }),

@@ -95,11 +95,10 @@ pub fn load(
         let places = (0u32..).take(count).map(|place| blocks[place as usize].is_empty().then_some(place));
         references = Some(BlockReferences { source: BlockSource::Version(info.commit_ts), places: places.collect() });
     }
-    let place = info.blocks.iter().position(|(label, _)| *label == metadata::LABEL);
-    let metadata = place.map(|place| metadata::decode(&read(place)?).map_err(|error| DamagedBlock { place, error }));
+    let metadata = load_metadata(snapshot, document, info)?;
     let VersionInfo { text_bytes, nodes, content_hash, created_ts, placed_by, .. } = *info;
     let placement = placed_by.map(|hash| Placement { hash, created_ts });
-    let (metadata, postings) = (metadata.transpose()?, Postings::default());
+    let postings = Postings::default();
     let media_type = info.media_type.clone();
     Ok(EncodedDocument {
         text_bytes,
@@ -113,4 +112,14 @@ pub fn load(
         media_type,
         schema_revision: 0,
     })
+}
+
+/// Reads the metadata of a version, if it has any.
+pub fn load_metadata(
+    snapshot: &dyn Snapshot,
+    document: &[u8],
+    info: &VersionInfo,
+) -> Result<Option<phoenixmldb_types::Metadata>, DamagedBlock> {
+    let Some(place) = info.blocks.iter().position(|(label, _)| *label == metadata::LABEL) else { return Ok(None) };
+    metadata::decode(&block(snapshot, document, info, place)?).map(Some).map_err(|error| DamagedBlock { place, error })
 }

@@ -321,6 +321,8 @@ pub trait Resolver: Send + Sync {
     fn is_stored(&self, document: &Node) -> bool {
         document.tree.facts().is_some()
     }
+    /// The query has asked for the version or a time of a document that is not committed yet.
+    fn note_missing_version(&self) {}
     /// The bytes at an absolute URI, for `dbxml:binary-doc`. Error: FODC0002.
     fn binary(&self, uri: &str) -> Result<Vec<u8>> {
         Err(fail("FODC0002", format!("document {uri} does not exist")))

@@ -54,7 +54,7 @@ pub struct Request {
 #[derive(Clone, Debug)]
 pub struct CodeVersion {
     /// The container of the document.
-    pub container: &'static str,
+    pub container: String,
     /// The name of the document.
     pub document: String,
     /// Its commit timestamp.

@@ -21,6 +21,9 @@ pub trait Caller: Send + Sync {
         path: &'static str,
         extensions: &'a mut Extensions,
     ) -> Pending<'a, Result<Arc<dyn Admission>, Status>>;
+
+    /// Adds what all its calls have in their extensions.
+    fn describe(&self, extensions: &mut Extensions);
 }
 
 /// Checked in each attempt, after its snapshot has been taken.
@@ -73,6 +76,15 @@ impl Script {
     #[must_use]
     pub fn single(step: Step, isolation: Isolation) -> Self {
         Self { is_batch: false, ..Self::batch(vec![step], isolation) }
+    }
+
+    /// The query, if that is all that the script runs.
+    #[must_use]
+    pub fn query(&self) -> Option<&TransactionExecuteRequest> {
+        match &self.steps[..] {
+            [Step::Execute(request)] if !self.is_batch => Some(request),
+            _ => None,
+        }
     }
 
     /// As [`Self::single`], for any number of steps.

@@ -64,4 +64,6 @@ features! {
     WildcardSteps: 15, "a wildcard in the path of a shard key or an index";
     /// Fragments that summarize only the elements at a path.
     Subtrees: 15, "describing a path of a container";
+    /// Commits that build on undecided ones, updates that are forwarded as a whole, and write IDs that name their shard.
+    ChainedCommits: 15, "running an update at the leader of its documents";
 }

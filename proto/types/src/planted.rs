@@ -241,6 +241,14 @@ bugs! {
     TimeOnlySyncs = "time-only-syncs",
     /// A node behind a broken link takes its groups back.
     FailBackBehindBrokenLink = "fail-back-behind-broken-link",
+    /// A chained commit is applied although the proposal on which it builds has failed.
+    ChainSkipsDependency = "chain-skips-dependency",
+    /// A chained commit is acknowledged as soon as it is proposed.
+    ChainAnswersEarly = "chain-answers-early",
+    /// An update reports an error that it has computed from an undecided proposal.
+    ChainReportsEarlyError = "chain-reports-early-error",
+    /// A replay commits although its client has received another answer.
+    ReplayIgnoresAnswer = "replay-ignores-answer",
 }
 
 impl Bug {

@@ -123,7 +123,7 @@ async fn timings<N>(
 
 async fn in_cluster(folder: &Path, say: fn(&str)) -> Result<Vec<Line>> {
     let relay = Relay::default();
-    let (cluster, client) = zones::start(folder, &relay, DOCUMENTS).await.context("starting the cluster")?;
+    let (cluster, client) = zones::start(folder, &relay, DOCUMENTS, &[]).await.context("starting the cluster")?;
     let leader = &cluster.nodes[0];
     client.change_settings([("sharding.leaderZone".to_owned(), leader.name.clone())]).await?;
     let leads_all = |view: &ClusterSnapshot| {

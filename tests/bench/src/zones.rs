@@ -17,8 +17,13 @@ const INCREMENT: &str = "declare variable $name external;
     let $n := doc('counters/' || $name)/n return replace value of node $n with xs:integer($n) + 1";
 
 /// Starts the cluster, and stores counters that are named by their numbers.
-pub(crate) async fn start(folder: &Path, relay: &Relay, counters: u32) -> Result<(LocalCluster, Client)> {
-    let mut cluster = LocalCluster::combined(folder, 3, &[])?;
+pub(crate) async fn start(
+    folder: &Path,
+    relay: &Relay,
+    counters: u32,
+    arguments: &[&str],
+) -> Result<(LocalCluster, Client)> {
+    let mut cluster = LocalCluster::combined(folder, 3, arguments)?;
     relay.separate(&mut cluster)?;
     cluster.start()?;
     let client = client(cluster.endpoints())?;

@@ -338,7 +338,7 @@ async fn one_attempt_commits(client: &Client, [first, second, third]: &[Node; 3]
     third.put(&disjoint, "disjoint.xml", "<d/>", None).await.unwrap();
     let commit = first.commit(&winner).await.unwrap();
     assert_eq!((commit.documents, commit.replayed), (1, false));
-    let replayed = Some(CommitTransactionResponse { replayed: true, ..commit });
+    let replayed = Some(CommitTransactionResponse { replayed: true, home: None, ..commit });
     for loser in [conflicting, disjoint, empty] {
         assert_eq!(second.commit(&loser).await.ok(), replayed);
     }

@@ -81,7 +81,7 @@ async fn a_late_duplicate_call_undoes_nothing(address: &str) {
     let mut calls = TransactionServiceClient::new(channel);
     // The numbers that a client gives to calls that follow one another.
     let number = |sequence: u64| {
-        Some(WriteId { session: vec![7; 16].into(), sequence, acknowledged_below: sequence, age_ms: 0 })
+        Some(WriteId { session: vec![7; 16].into(), sequence, acknowledged_below: sequence, age_ms: 0, home: None })
     };
     let put = |sequence: u64, content: &'static str| TransactionPutRequest {
         transaction_id: txn.transaction_id().to_owned(),

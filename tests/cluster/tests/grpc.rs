@@ -98,7 +98,7 @@ async fn one_port_serves_grpc_reflection_health_and_http() {
         container: "c".into(),
         name: "a.xml".into(),
         content: content.into(),
-        write_id: Some(WriteId { session: vec![7; 16].into(), sequence, acknowledged_below: 0, age_ms: 0 }),
+        write_id: Some(WriteId { session: vec![7; 16].into(), sequence, acknowledged_below: 0, age_ms: 0, home: None }),
         ..PutDocumentRequest::default()
     };
     let status = documents.put_document(put("<a>\n<b></a>", 1)).await.unwrap_err();

@@ -236,7 +236,7 @@ async fn the_full_text_guide_shows_the_real_output_of_its_commands() {
 
 #[tokio::test]
 async fn the_data_modeling_guide_shows_the_real_output_of_its_commands() {
-    follow_with_samples("docs/develop/data-modeling.md", 24).await;
+    follow_with_samples("docs/develop/data-modeling.md", 28).await;
 }
 
 #[tokio::test]

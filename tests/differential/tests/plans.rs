@@ -426,6 +426,7 @@ fn the_coordinator_does_not_evaluate_the_keys_of_a_page_again() {
         "<p>{ (for $o in O where $o/@status = 's1' order by KEY descending return $o)[position() < 21] }</p>",
         "for $o in O[@status = 's1'] let $n := $o/note order by KEY count $c where $c le 20 return <r c='{$c}'>{$n}</r>",
         "subsequence(for $o in collection('orders')[*/@status = 's1'] order by KEY return ($o//note, $o//line), 2, 40)",
+        "subsequence(for $o in O[@status = 's1'] let $k := KEY let $n := $o/note where $k ge 0 order by $k return ($n, $n), 1, 40)",
         "subsequence(for $o in collection('orders')/*[@status = 's1'] where KEY >= 0 return string($o/@id), 5, 20)",
     ];
     // It takes more than 500 steps for each of 20 winners.

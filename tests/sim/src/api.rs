@@ -53,7 +53,7 @@ impl Found {
 #[must_use]
 pub fn write_id(session: u128, sequence: u64) -> WriteId {
     let session = Bytes::copy_from_slice(&session.to_be_bytes());
-    WriteId { session, sequence, acknowledged_below: sequence, age_ms: 0 }
+    WriteId { session, sequence, acknowledged_below: sequence, age_ms: 0, home: None }
 }
 
 #[must_use]

@@ -28,8 +28,11 @@ struct Args {
     /// With the control plane, and an operator who removes, drains and rebuilds nodes
     #[arg(long)]
     controllers: bool,
+    /// Run only the clients of hot counters, whose commits are chained
+    #[arg(long)]
+    tickets: bool,
     /// Destroy disks, including majorities, and follow the advice of `status`; the seed chooses the cluster
-    #[arg(long, conflicts_with_all = ["faults", "nodes", "shards", "pause_ms", "controllers"])]
+    #[arg(long, conflicts_with_all = ["faults", "nodes", "shards", "pause_ms", "controllers", "tickets"])]
     disasters: bool,
     /// Seeds at the same time [default: one per core]
     #[arg(long)]
@@ -43,7 +46,13 @@ impl Args {
     fn config(&self) -> RunConfig {
         let Self { nodes, shards, controllers, .. } = *self;
         let cluster = ClusterConfig { nodes, shards, controllers, ..ClusterConfig::default() };
-        RunConfig { faults: self.faults, cluster, pause_ms_max: self.pause_ms, verbose: self.verbose }
+        RunConfig {
+            faults: self.faults,
+            cluster,
+            pause_ms_max: self.pause_ms,
+            only_tickets: self.tickets,
+            verbose: self.verbose,
+        }
     }
 }
 

@@ -93,13 +93,15 @@ pub struct RunConfig {
     /// Longest pause of a client between two operations, in milliseconds. The duration of a run depends on the number
     /// of operations.
     pub pause_ms_max: u64,
+    /// Runs only the clients of hot counters, which makes a seed several times cheaper.
+    pub only_tickets: bool,
     /// Whether to print every event on standard error.
     pub verbose: bool,
 }
 
 impl Default for RunConfig {
     fn default() -> Self {
-        Self { faults: 40, cluster: ClusterConfig::default(), pause_ms_max: 60, verbose: false }
+        Self { faults: 40, cluster: ClusterConfig::default(), pause_ms_max: 60, only_tickets: false, verbose: false }
     }
 }
 
@@ -129,7 +131,7 @@ pub fn in_simulated_time<T>(seed: u64, work: impl Future<Output = T>) -> T {
 }
 
 async fn history_of(seed: u64, config: RunConfig) -> Report {
-    let RunConfig { faults, cluster, pause_ms_max, verbose } = config;
+    let RunConfig { faults, cluster, pause_ms_max, only_tickets, verbose } = config;
     let history = Arc::new(History::new(verbose));
     // Columns displace the caches, which need testing too.
     let cluster = if seed % 3 == 1 { ClusterConfig { column_documents_min: 1, ..cluster } } else { cluster };
@@ -155,8 +157,8 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
         stop: AtomicBool::new(false),
     });
     let all = async {
-        let disturbed = run_under_faults(&clients, faults).await;
-        if let Err((rule, how)) = check_final_state(&clients).await {
+        let disturbed = run_under_faults(&clients, faults, only_tickets).await;
+        if let Err((rule, how)) = check_final_state(&clients, only_tickets).await {
             history.violation(rule, how);
         }
         disturbed
@@ -213,8 +215,8 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
     }
 }
 
-/// Runs the clients while faults happen and replicas move. Returns the number of faults.
-async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
+/// Starts all clients except those of the tickets.
+fn start_clients(clients: &Arc<Clients>) -> Vec<tokio::task::JoinHandle<()>> {
     let mut running = Vec::new();
     for writer in 0..WRITERS {
         running.push(tokio::spawn(clients.clone().writer(writer)));
@@ -233,14 +235,6 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
         running.push(tokio::spawn(clients.clone().teller(client + 1)));
     }
     running.push(tokio::spawn(clients.clone().auditor(1)));
-    let stop_changing = Arc::new(AtomicBool::new(false));
-    let changing = if clients.world.config.controllers {
-        let splitting = splitter::run(clients.world.clone(), stop_changing.clone());
-        let operator = Operator::new(clients.world.clone(), stop_changing.clone());
-        tokio::spawn(operator.run(tokio::spawn(splitting)))
-    } else {
-        tokio::spawn(Members::new(clients.world.clone(), stop_changing.clone()).run())
-    };
     for client in 0..MOVERS {
         running.push(tokio::spawn(clients.clone().mover(client + 1)));
     }
@@ -261,6 +255,21 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
         running.push(tokio::spawn(clients.clone().users()));
         running.push(tokio::spawn(clients.clone().twins()));
     }
+    running
+}
+
+/// Runs the clients while faults happen and replicas move. Returns the number of faults.
+async fn run_under_faults(clients: &Arc<Clients>, faults: u64, only_tickets: bool) -> u64 {
+    let mut running = if only_tickets { Vec::new() } else { start_clients(clients) };
+    running.push(tokio::spawn(clients.clone().ticket_drawers()));
+    let stop_changing = Arc::new(AtomicBool::new(false));
+    let changing = if clients.world.config.controllers {
+        let splitting = splitter::run(clients.world.clone(), stop_changing.clone());
+        let operator = Operator::new(clients.world.clone(), stop_changing.clone());
+        tokio::spawn(operator.run(tokio::spawn(splitting)))
+    } else {
+        tokio::spawn(Members::new(clients.world.clone(), stop_changing.clone()).run())
+    };
     let faults = nemesis::disturb(&clients.world, &clients.history, faults).await;
     let calm = tokio::spawn(clients.clone().record_calm());
     stop_changing.store(true, Ordering::Relaxed);
@@ -293,7 +302,7 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
 }
 
 /// Checks the final state, when no faults are left: every acknowledged write is there, on all replicas.
-async fn check_final_state(clients: &Clients) -> Result<(), Broken> {
+async fn check_final_state(clients: &Clients, only_tickets: bool) -> Result<(), Broken> {
     let limit = Duration::from_millis(RECOVERY_MS_MAX);
     clients.world.late_requests_arrived().await;
     if let Err(what) = clients.check_erasures().await {
@@ -326,7 +335,9 @@ async fn check_final_state(clients: &Clients) -> Result<(), Broken> {
         clients.counters.check(number, value).map_err(|how| ("counter", how))?;
     }
     let _calls = clients.calls.check().map_err(|how| ("linear", how))?;
-    clients.check_transactions(limit).await?;
+    if !only_tickets {
+        clients.check_transactions(limit).await?;
+    }
     members::check_voters(&clients.world, limit).await.map_err(|how| ("members", how))?;
     collected::check(&clients.world).await.map_err(|how| ("collected", how))?;
     replicas::check(&clients.world).await.map_err(|how| ("copies", how))?;

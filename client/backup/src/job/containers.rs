@@ -155,3 +155,19 @@ pub async fn apply_settings(
     let why = format!("container {name} was created, but its settings were not applied: {error}");
     Err(JobError { why, ..error.into() }.next(format!("{command}, then run this command again")))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_recent_loss_of_the_leader_is_waited_out() {
+        let waits = |(formed, quorum, leaderless_ms, waited_ms)| {
+            let cluster = ClusterSnapshot { formed, quorum, leaderless_ms, ..ClusterSnapshot::default() };
+            may_be_electing(&cluster, Duration::from_millis(waited_ms))
+        };
+        assert!(waits((true, false, 500, 9_000)));
+        let others = [(true, true, 0, 0), (false, false, 0, 0), (true, false, 60_000, 0), (true, false, 0, 10_000)];
+        assert_eq!(others.map(waits), [false; 4]);
+    }
+}

@@ -4,7 +4,9 @@ use crate::error::CliError;
 use crate::output::Out;
 use crate::table::table;
 use phoenixmldb_client::v1::{ListQueryStatisticsResponse, ShapeStatistics};
-use phoenixmldb_status::query_statistics::{HEADINGS, advice, document_label, figures, incompleteness, label, to_json};
+use phoenixmldb_status::query_statistics::{
+    HEADINGS, advice, contention_advice, document_label, figures, incompleteness, label, shards_per_commit, to_json,
+};
 use phoenixmldb_tui::format::cut;
 
 /// Columns of a shape, unless all of it is asked for.
@@ -14,10 +16,15 @@ pub(super) fn show(out: &Out, statistics: &ListQueryStatisticsResponse, with_sha
     if out.json() {
         out.value("QueryStatistics", &to_json(statistics))?;
     } else {
-        out.text(&(shapes(out, &statistics.shapes, with_shards) + &contended_documents(statistics)))?;
+        out.text(
+            &(shapes(out, &statistics.shapes, with_shards)
+                + &contended_documents(statistics)
+                + &commits(&statistics.shapes)),
+        )?;
         for shape in &statistics.shapes {
-            advice(shape)
+            [advice(shape), contention_advice(shape)]
                 .iter()
+                .flatten()
                 .for_each(|advice| out.note(&format!("{}\n  {advice}", cut(&label(shape), SHAPE_COLUMNS))));
         }
         if (statistics.shapes.len() as u64) < statistics.total_shapes {
@@ -54,6 +61,16 @@ fn shapes(out: &Out, shapes: &[ShapeStatistics], with_shards: bool) -> String {
         );
     }
     table(&rows)
+}
+
+/// The commits of the shapes that have had conflicts.
+fn commits(shapes: &[ShapeStatistics]) -> String {
+    let row = |shape: &ShapeStatistics| {
+        Some(vec![shape.commits.to_string(), shards_per_commit(shape)?, cut(&label(shape), SHAPE_COLUMNS)])
+    };
+    let head = ["COMMITS", "SHARDS/COMMIT", "QUERY"].map(str::to_owned).to_vec();
+    let rows = Vec::from_iter([head].into_iter().chain(shapes.iter().filter(|it| it.conflicts > 0).filter_map(row)));
+    if rows.len() > 1 { format!("\n{}", table(&rows)) } else { String::new() }
 }
 
 fn contended_documents(statistics: &ListQueryStatisticsResponse) -> String {

@@ -440,6 +440,7 @@ impl TransactionServiceStub for DocumentNode {
             documents: 2,
             shards: 2,
             replayed: false,
+            home: None,
         }))
     }
 

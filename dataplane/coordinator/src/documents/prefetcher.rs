@@ -43,6 +43,11 @@ impl Prefetcher {
         if documents.is_empty() { None } else { documents.insert(document.key(), None).flatten() }
     }
 
+    /// Whether a read of the document has been started, and not been taken yet.
+    pub fn has(&self, key: &DocumentKey) -> bool {
+        self.documents.lock().get(key).is_some_and(Option::is_some)
+    }
+
     pub fn close(&self) {
         self.slots.close();
         *self.documents.lock() = HashMap::new();

@@ -6,12 +6,16 @@
 //!                              the shard of (container, key) has the document; asked at once if the client knows the key
 //! ```
 
+use crate::change::DocumentKey;
 use crate::coordinator::Coordinator;
 use crate::documents::request::{DocumentInfo, DocumentRef, GetRequest, ReadAnswer};
 use crate::documents::stale_attempts::StaleAttempts;
 use crate::shards::splits::follow_splits;
+use crate::transactions::attempt::PlacedDocument;
+use crate::transactions::read_log::Reach;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadConsistency, ReadRequest, Served, Stored};
+use phoenixmldb_shard::txn::Seen;
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId, Timestamp, boxed};
 use std::time::Duration;
@@ -180,6 +184,14 @@ impl Coordinator {
         content: ContentWanted,
         deadline: Instant,
     ) -> Result<ReadAnswer, CoordinatorError> {
+        // A name is on one shard at a time, and a look at a shard that is led here costs far less than a call to the directory.
+        if let Some(hash) = self.read_log(read).and_then(|log| log.likely_hash())
+            && self.router().locate_hash(hash).is_ok_and(|shard| self.router().leads(shard.id))
+            && let answer @ ReadAnswer { document: Some(_), .. } =
+                self.read_at_hash(hash, document, read, content, deadline).await?
+        {
+            return Ok(answer);
+        }
         let (entry, served) = self.directory_entry(document, read, deadline).await?;
         let Some(entry) = entry else { return Ok(ReadAnswer { document: None, served }) };
         let answer = self.read_at_hash(entry.hash, document, read, content, deadline).await?;
@@ -197,6 +209,9 @@ impl Coordinator {
         read: Read,
         deadline: Instant,
     ) -> Result<(Option<Placement>, Served), CoordinatorError> {
+        if let Some(entry) = self.read_log(read).and_then(|log| log.known_entry(&document.key())) {
+            return Ok((entry, self.served_here(read)));
+        }
         let container = document.container.id.directory();
         let request = ReadRequest { container, name: document.name, read, content: ContentWanted::Whole };
         let (found, served, _) = self.read_stored(document.name_hash(), request, deadline).await?;
@@ -251,22 +266,63 @@ impl Coordinator {
         request: ReadRequest<'_>,
         deadline: Instant,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served, ShardId), CoordinatorError> {
-        let transport = self.transport();
         follow_splits(|| async {
             let shard = self.router().locate_hash(hash)?.id;
-            if let Some(at) = self.snapshot_of(request.read)
-                && self.follows(shard)
-                && !transport.may_read_locally(shard, at)
-            {
-                self.record_remote_read(at);
-            }
-            let get = |node, read, left| async move {
-                transport.get(&node, shard, ReadRequest { read, ..request }, left).await
-            };
-            let (found, served) = self.ask_nearest(shard, deadline, request.read, get).await?;
-            let served = Served { stale: request.read.is_stale(), ..served };
+            let (found, served) = self.read_on(shard, request, deadline).await?;
             Ok((found, served, shard))
         })
         .await
+    }
+
+    /// Reads what a shard stores under a name, or what the read log of the transaction allows instead.
+    pub(crate) async fn read_on(
+        &self,
+        shard: ShardId,
+        request: ReadRequest<'_>,
+        deadline: Instant,
+    ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), CoordinatorError> {
+        let ReadRequest { container, name, mut read, content } = request;
+        let transport = self.transport();
+        let logged = self.read_log(read).map(|log| {
+            let placed = PlacedDocument { shard, key: DocumentKey { container, name: name.clone() } };
+            (log, log.reach_on(shard), placed)
+        });
+        if let Some((log, Reach::Proposals | Reach::Newest, placed)) = &logged
+            && let Some(proposed) = transport.proposed(shard, container, name)
+            && log.go_ahead(placed)
+        {
+            let stored = proposed.content.as_ref().map(|content| Stored::uncommitted(name.clone(), content));
+            log.record(placed.clone(), Seen::Proposal(proposed.start_ts), stored.as_ref(), true);
+            let content = proposed.content.filter(|_| content != ContentWanted::Nothing);
+            return Ok((stored.map(|stored| (stored, content)), self.served_here(read)));
+        }
+        if matches!(logged, Some((_, Reach::Newest, _))) {
+            read = Read::Newest;
+        }
+        if let Some(at) = self.snapshot_of(read)
+            && self.follows(shard)
+            && !transport.may_read_locally(shard, at)
+        {
+            self.record_remote_read(at);
+        }
+        let get =
+            |node, read, left| async move { transport.get(&node, shard, ReadRequest { read, ..request }, left).await };
+        let (found, served) = self.ask_nearest(shard, deadline, read, get).await?;
+        if let Some((log, reach, placed)) = logged {
+            let stored = found.as_ref().map(|(stored, _)| stored);
+            log.record(
+                placed,
+                stored.map_or(Seen::Absent, |it| Seen::Version(it.version)),
+                stored,
+                reach == Reach::Newest,
+            );
+        }
+        Ok((found, Served { stale: read.is_stale(), ..served }))
+    }
+
+    /// For an answer that no replica has given.
+    pub(crate) fn served_here(&self, read: Read) -> Served {
+        let read_ts = read.timestamp().unwrap_or_default();
+        Served { read_ts, node: self.router().own().to_string(), ..Served::default() }
     }
 }

@@ -132,6 +132,11 @@ impl Router {
         }
     }
 
+    /// Whether this node is the last known leader of the shard.
+    pub fn leads(&self, shard: ShardId) -> bool {
+        self.leader(shard).as_ref() == Some(self.own())
+    }
+
     /// Whether this node has a replica of the shard.
     pub fn hosts(&self, shard: ShardId) -> bool {
         self.candidates(shard).iter().any(|node| node.name == *self.own())

@@ -1,13 +1,16 @@
 //! One transaction on the node that coordinates it: its state, and the lock that lets its calls work one after another.
 
+use crate::change::Home;
 use crate::documents::prefetcher::Prefetcher;
 use crate::transactions::attempt::Attempt;
 use crate::transactions::buffer::Buffer;
 use crate::transactions::containers::Containers;
+use crate::transactions::read_log::ReadLog;
+use async_trait::async_trait;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{Isolation, OpenTransaction};
-use phoenixmldb_runtime::memory_pool::MemoryPool;
+use phoenixmldb_runtime::memory_pool::{MemoryPool, MemoryReservation};
 use phoenixmldb_shard::Delegation;
 use phoenixmldb_shard::{Committed, SessionStamp};
 use phoenixmldb_types::{NodeName, ShardId, Timestamp, TxnHandle};
@@ -49,13 +52,22 @@ pub struct ActiveTransaction {
     pub owner: Option<String>,
     /// The write id under which the commit is recorded. Set before the client learns of the transaction.
     pub stamp: OnceLock<SessionStamp>,
+    /// The home that this write id names.
+    pub(crate) home_hash: OnceLock<u64>,
     /// Where that write id is known to be delegated.
     pub(crate) delegation: Mutex<Option<Delegation>>,
     pub prefetcher: Prefetcher,
     /// What the commit stores under the write id.
     pub result: Mutex<Vec<u8>>,
     pub begun: Instant,
-    pub(crate) containers: Containers,
+    pub(crate) containers: Arc<Containers>,
+    /// Set if its commit may be chained.
+    pub(crate) read_log: OnceLock<Arc<ReadLog>>,
+    pub(crate) statements: Mutex<Statements>,
+    /// It stands in for the transaction with the same handle.
+    pub(crate) is_replay: bool,
+    /// Set by the commit.
+    pub(crate) home: OnceLock<Home>,
     /// Set if it yields to reservations, or has some. The call that has the lock may take it.
     pub(crate) attempt: Mutex<Option<Attempt>>,
     /// Its commit ignores all reservations.
@@ -113,20 +125,25 @@ impl ActiveTransaction {
         handle: TxnHandle,
         request: BeginRequest,
         owner: Option<String>,
-        containers: Containers,
+        containers: Arc<Containers>,
         pool: &Arc<MemoryPool>,
-    ) -> Arc<Self> {
+    ) -> Self {
         let state = TransactionState::Open(Buffer::new(pool));
-        Arc::new(Self {
+        Self {
             handle,
             request,
             owner,
             stamp: OnceLock::new(),
+            home_hash: OnceLock::new(),
             delegation: Mutex::default(),
             prefetcher: Prefetcher::default(),
             result: Mutex::default(),
             begun: Instant::now(),
             containers,
+            read_log: OnceLock::new(),
+            statements: Mutex::default(),
+            is_replay: false,
+            home: OnceLock::new(),
             attempt: Mutex::default(),
             is_exempt: AtomicBool::new(false),
             calls_by_shape: Mutex::default(),
@@ -134,7 +151,21 @@ impl ActiveTransaction {
             written: Mutex::default(),
             committing: AtomicBool::new(false),
             ended: Notify::new(),
-        })
+        }
+    }
+
+    /// The same transaction before its first statement. Its commit stores `result`, unless a statement replaces that.
+    pub(crate) fn for_replay(&self, log: ReadLog, result: Vec<u8>, pool: &Arc<MemoryPool>) -> Self {
+        Self {
+            stamp: self.stamp.clone(),
+            home_hash: self.home_hash.clone(),
+            delegation: Mutex::new(*self.delegation.lock()),
+            result: Mutex::new(result),
+            begun: self.begun,
+            read_log: Arc::new(log).into(),
+            is_replay: true,
+            ..Self::new(self.handle, self.request, self.owner.clone(), self.containers.clone(), pool)
+        }
     }
 
     /// Publishes how many documents the transaction has written so far, and adds the shards of the newest writes.
@@ -227,5 +258,43 @@ fn error_after_end(txn: TxnHandle, result: &Result<Committed, CoordinatorError>)
             CoordinatorError::TransactionAborted { txn, reason: reason.clone() }
         }
         Err(error) => CoordinatorError::TransactionAborted { txn, reason: error.to_string() },
+    }
+}
+
+/// A call of a transaction, with the answer that its client has received.
+#[async_trait]
+pub trait Statement: Send + Sync {
+    /// Makes the call again, through a coordinator that is [in the replay](crate::Coordinator::in_replay). False if the transaction must not
+    /// go on.
+    async fn repeat(&self, replay: &Replay) -> bool;
+
+    /// Whether the answer names the version of this document, and so differs after any change to it.
+    fn has_version_of(&self, _container: &str, _name: &str) -> bool {
+        false
+    }
+}
+
+/// Stands in for a transaction while its statements are repeated.
+#[derive(Clone)]
+pub struct Replay(pub(crate) Arc<ActiveTransaction>);
+
+#[derive(Default)]
+pub(crate) enum Statements {
+    /// The transaction cannot be replayed.
+    #[default]
+    Unknown,
+    OfClient {
+        done: Vec<Arc<dyn Statement>>,
+        memory: MemoryReservation,
+        /// A call has begun, and has not given its whole answer.
+        is_running: bool,
+    },
+    /// All steps of a request that the node runs.
+    OfNode(Arc<dyn Statement>),
+}
+
+impl std::fmt::Debug for Statements {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("Statements")
     }
 }

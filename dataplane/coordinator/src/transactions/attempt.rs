@@ -7,9 +7,10 @@ use crate::limits::{
 };
 use futures::future::BoxFuture;
 use phoenixmldb_memory::cache::Cache;
+pub(crate) use phoenixmldb_shard::txn::reservation::Mode;
 use phoenixmldb_shard::txn::reservation::{Claim, Reservation};
 use phoenixmldb_types::{ShardId, TxnHandle};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -35,7 +36,7 @@ pub(crate) struct PlacedDocument {
 #[derive(Clone, Debug)]
 pub(crate) struct Priority {
     pub(crate) reservation: Reservation,
-    pub(crate) documents: BTreeSet<PlacedDocument>,
+    pub(crate) documents: BTreeMap<PlacedDocument, Mode>,
 }
 
 impl Priority {
@@ -43,18 +44,26 @@ impl Priority {
         let claim = Claim { age: handle.0, attempt: 0 };
         Self {
             reservation: Reservation { claim, hold_ms: RESERVATION_MS_MIN, is_firm: false },
-            documents: BTreeSet::new(),
+            documents: BTreeMap::new(),
+        }
+    }
+
+    /// A document that any attempt has written stays exclusive.
+    pub(crate) fn add(&mut self, documents: impl IntoIterator<Item = (PlacedDocument, Mode)>) {
+        for (document, mode) in documents {
+            let known = self.documents.entry(document).or_insert(mode);
+            *known = mode.max(*known);
         }
     }
 
     /// That of the next attempt, after one that has run for `took`, and has `touched` these documents.
-    pub(crate) fn next(mut self, took: Duration, touched: impl IntoIterator<Item = PlacedDocument>) -> Self {
+    pub(crate) fn next(mut self, took: Duration, touched: impl IntoIterator<Item = (PlacedDocument, Mode)>) -> Self {
         let Reservation { claim, hold_ms, is_firm } = &mut self.reservation;
         claim.attempt += 1;
         *hold_ms = (*hold_ms).max(2 * took.as_millis() as u64);
         if claim.attempt >= FIRM_ATTEMPTS_MIN {
             *is_firm = true;
-            self.documents.extend(touched.into_iter().take(RETRY_DOCUMENTS_MAX.saturating_sub(self.documents.len())));
+            self.add(touched.into_iter().take(RETRY_DOCUMENTS_MAX.saturating_sub(self.documents.len())));
         }
         self
     }
@@ -67,6 +76,8 @@ pub(crate) struct NextAttempt {
     pub(crate) priority: Priority,
     /// Set if all documents of the failed attempt were on one shard.
     pub(crate) shard: Option<ShardId>,
+    /// Some of those documents, which the retry will probably read again.
+    pub(crate) expected: Vec<PlacedDocument>,
 }
 
 /// Dropping it releases its reservations in the background.
@@ -142,7 +153,8 @@ impl RecentConflicts {
         let bytes = next
             .priority
             .documents
-            .iter()
+            .keys()
+            .chain(&next.expected)
             .map(|placed| size_of::<PlacedDocument>() + placed.key.name.as_str().len())
             .sum();
         self.retries.insert(failed, next, bytes);

@@ -46,6 +46,11 @@ impl Reads {
         self.selections.push(fragment);
     }
 
+    /// Whether anything was read otherwise than by name.
+    pub(crate) fn has_collections(&self) -> bool {
+        !(self.containers.is_empty() && self.folders.is_empty() && self.selections.is_empty())
+    }
+
     pub fn add_ranges(&mut self, ranges: impl IntoIterator<Item = HashRange>) {
         self.ranges.extend(ranges);
         if self.ranges.len() > VALIDATED_RANGES_MAX || self.ranges.contains(&HashRange::ALL) {

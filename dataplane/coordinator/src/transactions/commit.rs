@@ -1,13 +1,13 @@
 //! Commits transactions: gathers what they touch, and hands that to the [`CommitDriver`].
 
-use crate::change::{DocumentKey, Writes};
+use crate::change::{DocumentKey, ShardChange, Writes};
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
 use crate::limits::{
     COMMITTED_PER_MS_BYTES, COMMITTED_PER_MS_DOCUMENTS, CONTAINER_RETRIES_MIN, FAN_OUT_MAX, LOCAL_CLOCK_MS_MAX,
 };
 use crate::transactions::active::{ActiveTransaction, TransactionGuard, TransactionState};
-use crate::transactions::attempt::PlacedDocument;
+use crate::transactions::attempt::{Mode, PlacedDocument};
 use crate::transactions::buffer::{Buffer, Reads};
 use crate::transactions::plan::Footprint;
 use crate::transactions::two_phase::{CommitDriver, Findings};
@@ -73,35 +73,44 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<Committed, CoordinatorError> {
         let transaction = guard.transaction.clone();
-        // Rights may have changed since the documents were written.
-        self.check_changes(&*buffer.writes)?;
+        let is_ahead = transaction.read_log.get().is_some_and(|log| log.ahead_of().is_some());
         // With a write id even an empty commit is recorded, or a later attempt could find something to change.
-        if buffer.writes.is_empty() && transaction.stamp.get().is_none() {
+        if buffer.writes.is_empty() && transaction.stamp.get().is_none() && !is_ahead {
             let committed =
                 Committed { commit_ts: transaction.read_ts(), documents: 0, shards: Vec::new(), result: Vec::new() };
             guard.end_and_release(Ok(committed.clone())).await;
             return Ok(committed);
         }
+        // Rights may have changed since the documents were written.
+        self.check_changes(&*buffer.writes).or_else(|error| self.end_if_ahead(&mut guard).and(Err(error)))?;
         if let Err(error @ CoordinatorError::Control { .. }) = self.check_timeline(transaction.read_ts()) {
             guard.end(Err(error.clone()));
             return Err(error);
         }
-        // If the plan fails, nothing has been sent, and the transaction stays open: the shard map may be there a moment
-        // later.
-        let driver = self.plan_commit(&transaction, &buffer, limit).await.inspect_err(|error| {
-            if matches!(error.code(), Code::TxnAborted | Code::UniqueViolation | Code::SchemaViolation | Code::TooLarge)
-            {
-                guard.end(Err(error.clone()));
+        let driver = match self.plan_commit(&transaction, &buffer, limit).await {
+            Ok(driver) => driver,
+            // Nothing has been sent, and the transaction may stay open: the shard map may be there a moment later.
+            Err(error) => {
+                self.end_if_ahead(&mut guard)?;
+                if matches!(
+                    error.code(),
+                    Code::TxnAborted | Code::UniqueViolation | Code::SchemaViolation | Code::TooLarge
+                ) {
+                    guard.end(Err(error.clone()));
+                }
+                return Err(error);
             }
-        })?;
+        };
+        self.home_of(&buffer.writes).inspect(|home| _ = transaction.home.set(*home));
         let touched = driver.plan.documents();
         let mut attempt = transaction.attempt.lock().take();
-        if let Some(own) = attempt.take() {
-            // Asking first spares the logs a commit that would probably lose.
-            let is_at_risk = |placed: &&PlacedDocument| {
-                buffer.writes.contains_key(&placed.key)
+        // The leader turns a chained commit away by itself.
+        if let Some(own) = attempt.take_if(|_| driver.chain.is_none()) {
+            // Asking first spares the logs a commit that would probably lose. A read is checked without them unless locks precede it.
+            let is_at_risk = |(placed, mode): &&(PlacedDocument, Mode)| {
+                (buffer.writes.contains_key(&placed.key) || *mode == Mode::Shared && driver.plan.changes.len() > 1)
                     && self.conflicts().is_contended(&placed.key)
-                    && !own.priority.documents.contains(placed)
+                    && own.priority.documents.get(placed) < Some(mode)
             };
             let contended = Vec::from_iter(touched.iter().filter(is_at_risk).cloned());
             attempt =
@@ -118,7 +127,9 @@ impl Coordinator {
         transaction.committing.store(true, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
         let (documents, shards) = (driver.plan.writes.len() as u64, driver.plan.changes.keys().copied().collect());
-        let this = self.clone();
+        let has_documents = |changes: &&Vec<ShardChange>| !changes.iter().all(ShardChange::is_directory_entry);
+        let document_shards = driver.plan.changes.values().filter(has_documents).count() as u64;
+        let (this, findings) = (self.clone(), driver.findings.clone());
         let answer = move |result: Result<Timestamp, CoordinatorError>| {
             if let Err(error) = &result {
                 this.record_failure(&transaction, attempt.as_ref(), error, &touched, &scanned);
@@ -126,6 +137,10 @@ impl Coordinator {
                 attempt.releases.remove(&shard);
             }
             let result = result.map_err(|error| abort_if_outdated(transaction.handle, error));
+            let documents = findings.replayed_documents.lock().unwrap_or(documents);
+            if result.is_ok() && documents > 0 {
+                this.shape_statistics().record_commit(&transaction.calls_by_shape.lock(), document_shards);
+            }
             let result = result.map(|commit_ts| Committed { commit_ts, documents, shards, result: Vec::new() });
             guard.end(result.clone());
             transaction.committing.store(false, Ordering::Relaxed);
@@ -146,10 +161,15 @@ impl Coordinator {
         result
     }
 
+    /// Ends a transaction that has read ahead with a conflict, because its failure may be an effect of that.
+    fn end_if_ahead(&self, guard: &mut TransactionGuard) -> Result<(), CoordinatorError> {
+        self.check_snapshot_reads_of(&guard.transaction).inspect_err(|conflict| guard.end(Err(conflict.clone())))
+    }
+
     /// Works out what each shard has to change and to check.
-    async fn plan_commit(
+    pub(super) async fn plan_commit(
         &self,
-        transaction: &ActiveTransaction,
+        transaction: &Arc<ActiveTransaction>,
         buffer: &Buffer,
         limit: Duration,
     ) -> Result<CommitDriver, CoordinatorError> {
@@ -157,7 +177,9 @@ impl Coordinator {
         let phase_ms = commit_phase_ms(buffer.writes.len(), buffer.bytes(), limit);
         let deadline = begun + limit.min(Duration::from_millis(phase_ms));
         let start_ts = transaction.read_ts();
-        let validated = match (buffer.writes.is_empty(), transaction.validates_reads()) {
+        let is_ahead = || transaction.read_log.get().is_some_and(|log| log.ahead_of().is_some());
+        let reader = self.reading_for(Some(transaction));
+        let validated = match (buffer.writes.is_empty() && !is_ahead(), transaction.validates_reads()) {
             // Without writes, the transaction takes effect at its snapshot.
             (true, _) => Reads::default(),
             (false, true) => buffer.reads.clone(),
@@ -165,7 +187,7 @@ impl Coordinator {
         };
         let only_read = validated.documents.keys().filter(|key| !buffer.writes.contains_key(key));
         let documents = buffer.writes.keys().chain(only_read);
-        let entries = self.directory_entries(documents, start_ts, deadline).await?;
+        let entries = reader.directory_entries(documents, start_ts, deadline).await?;
         let values = Box::pin(self.value_changes(buffer.writes.iter().collect(), start_ts, deadline)).await;
         let value_entries = values.and_then(ValueChanges::unless_violated);
         let value_entries = value_entries.map_err(|error| abort_if_outdated(transaction.handle, error))?;
@@ -197,13 +219,16 @@ impl Coordinator {
             true => start_ts.plus_ms(open_ms),
             false => self.now(limit).await?,
         };
-        if let Some(stamp) = commit_stamp {
+        let mut chain = Box::pin(reader.chain_of(transaction, &footprint, buffer.bytes(), deadline)).await?;
+        footprint.anchor_hash = chain.as_ref().map(|chain| chain.hash);
+        if let Some(stamp) = transaction.placed_stamp() {
             // A bulk update keeps its progress for longer than a delegation lasts.
-            let may_delegate = !buffer.writes.is_empty() && !stamp.session.is_bulk_update();
+            let may_delegate = chain.is_none() && !buffer.writes.is_empty() && !stamp.0.session.is_bulk_update();
             let natural = may_delegate.then(|| self.place(&footprint)).transpose()?;
             let wanted = natural
                 .filter(|plan| plan.changes.len() == 1 || plan.reads.is_empty() && contended.is_some())
-                .map(|plan| plan.anchor);
+                .map(|plan| plan.anchor)
+                .or(chain.as_ref().map(|chain| chain.shard));
             let hash = Box::pin(self.anchor_hash(transaction, stamp, wanted, now, deadline)).await;
             let aborted = |error: CoordinatorError| CoordinatorError::TransactionAborted {
                 txn: transaction.handle,
@@ -212,7 +237,14 @@ impl Coordinator {
             footprint.anchor_hash = Some(hash.map_err(aborted)?);
         }
         let plan = self.plan(&footprint, deadline).await?;
+        // An earlier attempt may have delegated the write id elsewhere, or the shard may have been split.
+        chain.take_if(|chain| chain.shard != plan.anchor);
+        if chain.is_none() && is_ahead() {
+            let reason = "it has read undecided changes, and needs more than their shard".to_owned();
+            return Err(CoordinatorError::TransactionAborted { txn: transaction.handle, reason });
+        }
         Ok(CommitDriver {
+            chain,
             coordinator: self.clone(),
             txn: TxnId { anchor: plan.anchor, start_ts },
             footprint: Arc::new(footprint),
@@ -310,6 +342,7 @@ impl Coordinator {
         let anchor = plan.anchor;
         let findings = Arc::new(Findings::default());
         let driver = CommitDriver {
+            chain: None,
             coordinator: self.clone(),
             txn: TxnId { anchor, start_ts },
             footprint: Arc::new(footprint),

@@ -4,7 +4,8 @@
 //! The shard that the id hashes to is the anchor of every attempt, so their decisions are ordered by one log. The entry
 //! that commits one attempt also records the answer, and aborts every attempt that is decided later. An attempt can first
 //! *delegate* the id, once and for all attempts, to the shard of its documents, which then commits them in one entry without locks.
-//! A request that names its only document needs no entry for that, because all its attempts choose the same shard.
+//! A request that names its only document, or whose id names a *home*, needs no entry for that, because all its attempts choose the same
+//! shard.
 //!
 //! That alone guarantees safety. The lookups here make sure that the other attempts report the commit, instead of
 //! running again or failing because of its effects: one before an attempt begins, and one after it has failed. An attempt
@@ -30,6 +31,20 @@ use tokio::time::Instant;
 /// The time of a delegation that follows from the request, and so never expires.
 const UNRECORDED: Timestamp = Timestamp::MAX;
 
+/// A write id, and the hash whose shard keeps it unless it is delegated.
+pub(super) type PlacedStamp = (SessionStamp, u64);
+
+impl ActiveTransaction {
+    pub(super) fn store_with_commit(&self, result: Vec<u8>) {
+        *self.result.lock() = phoenixmldb_shard::stored_result::labeled(&self.containers.used(), result);
+    }
+
+    pub(super) fn placed_stamp(&self) -> Option<PlacedStamp> {
+        let stamp = *self.stamp.get()?;
+        Some((stamp, self.home_hash.get().copied().unwrap_or_else(|| session_hash(stamp.session, stamp.sequence))))
+    }
+}
+
 /// The result of beginning a transaction with a write id.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Begun {
@@ -46,6 +61,8 @@ pub struct RequestIdentity<'a> {
     pub digest: &'a [u8],
     /// The container and name of the only document that every attempt changes. Its shard can then keep the write id.
     pub only_document: Option<(&'a str, &'a str)>,
+    /// The hash whose shard keeps the write id, in place of the one that the id hashes to.
+    pub home: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -67,12 +84,16 @@ impl Coordinator {
         identity: RequestIdentity<'a>,
         limit: Duration,
     ) -> Result<Begun, CoordinatorError> {
-        let RequestIdentity { stamp, digest, only_document } = identity;
+        let RequestIdentity { stamp, digest, only_document, home } = identity;
         let deadline = Instant::now() + limit;
         if request.read_only {
             let rule = "a read-only transaction commits nothing; omit the write id".to_owned();
             return Err(CoordinatorError::Field { field: "write_id", rule });
         }
+        if home.is_some() {
+            self.require(Feature::ChainedCommits)?;
+        }
+        let stamp_hash = home.unwrap_or_else(|| session_hash(stamp.session, stamp.sequence));
         let stamp = SessionStamp { fingerprint: Some(self.fingerprint_of(digest)?), ..stamp };
         // The predecessor has looked for a commit when it failed.
         let predecessor = if let Retry::Of(failed) = retry { self.active_transaction(failed).ok() } else { None };
@@ -84,7 +105,7 @@ impl Coordinator {
                 return Ok(None);
             }
             delegation = only_document.and_then(|document| self.delegation_to(document));
-            self.recall_from(&mut delegation, stamp, deadline).await
+            self.recall_from(&mut delegation, (stamp, stamp_hash), deadline).await
         };
         let (recalled, open) = futures::join!(
             recalled,
@@ -99,6 +120,10 @@ impl Coordinator {
         let open = open?;
         let transaction = self.active_transaction(open.handle)?;
         transaction.stamp.get_or_init(|| stamp);
+        if let Some(home) = home {
+            transaction.home_hash.get_or_init(|| home);
+            transaction.read_log.get().inspect(|log| log.expect_hash(home));
+        }
         *transaction.delegation.lock() = delegation;
         Ok(Begun::Open(open))
     }
@@ -125,8 +150,7 @@ impl Coordinator {
     /// Makes the commit of a transaction with a write id store `result`.
     pub fn store_with_commit(&self, handle: TxnHandle, result: Vec<u8>) {
         if let Ok(transaction) = self.active_transaction(handle) {
-            *transaction.result.lock() =
-                phoenixmldb_shard::stored_result::labeled(&transaction.containers.used(), result);
+            transaction.store_with_commit(result);
         }
     }
 
@@ -159,21 +183,20 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<Option<Committed>, CoordinatorError> {
         let Ok(transaction) = self.active_transaction(handle) else { return Ok(None) };
-        let Some(stamp) = transaction.stamp.get() else { return Ok(None) };
+        let Some(stamp) = transaction.placed_stamp() else { return Ok(None) };
         let mut delegation = *transaction.delegation.lock();
-        self.recall_from(&mut delegation, *stamp, Instant::now() + limit).await
+        self.recall_from(&mut delegation, stamp, Instant::now() + limit).await
     }
 
     /// The hash whose shard has to anchor a transaction with a write id. The id is delegated to the `wanted` shard if possible.
     pub(super) async fn anchor_hash(
         &self,
         transaction: &ActiveTransaction,
-        stamp: SessionStamp,
+        (stamp, home): PlacedStamp,
         wanted: Option<ShardId>,
         now: Timestamp,
         deadline: Instant,
     ) -> Result<u64, CoordinatorError> {
-        let home = session_hash(stamp.session, stamp.sequence);
         let map = self.router().map()?;
         let known = *transaction.delegation.lock();
         let range = wanted.and_then(|shard| map.shards.shard(shard)).map(|shard| shard.range);
@@ -208,14 +231,14 @@ impl Coordinator {
     }
 
     pub async fn recall(&self, stamp: SessionStamp, deadline: Instant) -> Result<Option<Committed>, CoordinatorError> {
-        self.recall_from(&mut None, stamp, deadline).await
+        self.recall_from(&mut None, (stamp, session_hash(stamp.session, stamp.sequence)), deadline).await
     }
 
     /// Follows a known delegation, or fills in the one that it finds.
     async fn recall_from(
         &self,
         delegation: &mut Option<Delegation>,
-        stamp: SessionStamp,
+        stamp: PlacedStamp,
         deadline: Instant,
     ) -> Result<Option<Committed>, CoordinatorError> {
         if delegation.is_none_or(|known| known.at != UNRECORDED) {
@@ -234,10 +257,10 @@ impl Coordinator {
     async fn recall_along<'a>(
         &'a self,
         delegation: &'a mut Option<Delegation>,
-        stamp: SessionStamp,
+        (stamp, home): PlacedStamp,
         deadline: Instant,
     ) -> Result<Option<Committed>, CoordinatorError> {
-        let hash = delegation.map_or(session_hash(stamp.session, stamp.sequence), |known| known.hash);
+        let hash = delegation.map_or(home, |known| known.hash);
         let mut answer = self.stored_answer(hash, stamp, deadline).await?;
         if let Outcome::Refused(Refusal::Delegated(found)) = answer {
             *delegation = Some(found);

@@ -1,18 +1,19 @@
 //! Works out which shard changes and checks what in a commit. A commit that meets a split is planned again.
 
-use crate::change::{DocumentKey, ShardChange, Write, Writes, shard_changes};
+use crate::change::{DocumentKey, Home, ShardChange, Write, Writes, shard_changes};
 use crate::coordinator::Coordinator;
-use crate::transactions::attempt::PlacedDocument;
+use crate::transactions::active::ActiveTransaction;
+use crate::transactions::attempt::{Mode, PlacedDocument};
 use crate::transactions::buffer::Reads;
 use crate::value_directories::entry::EntryChange;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::indexer::inherit_metadata;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
 use phoenixmldb_shard::Change;
-use phoenixmldb_shard::txn::ReadSet;
 use phoenixmldb_shard::txn::reservation::whole_container;
+use phoenixmldb_shard::txn::{Basis, ReadSet};
 use phoenixmldb_store::{EncodedDocument, Placement};
-use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerId, Feature, MapContainer, ShardId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -36,6 +37,16 @@ pub(crate) struct Footprint {
     pub(crate) admitted: parking_lot::Mutex<Option<tokio::sync::OwnedSemaphorePermit>>,
 }
 
+/// What makes a commit a chained one.
+#[derive(Clone)]
+pub(crate) struct Chain {
+    pub(super) shard: ShardId,
+    /// One of the hashes of that shard.
+    pub(super) hash: u64,
+    pub(super) bases: Vec<Basis>,
+    pub(super) transaction: Arc<ActiveTransaction>,
+}
+
 /// A footprint on the shards of one map.
 #[derive(Clone)]
 pub(crate) struct ShardPlan {
@@ -47,30 +58,17 @@ pub(crate) struct ShardPlan {
 }
 
 impl ShardPlan {
-    /// The documents and directory entries that the commit changes or checks by name, sorted.
-    pub(crate) fn documents(&self) -> Vec<PlacedDocument> {
+    /// The documents and directory entries that the commit changes or checks by name, sorted. Whoever wins a unique value keeps it, so
+    /// nobody queues for the entries of value directories.
+    pub(crate) fn documents(&self) -> Vec<(PlacedDocument, Mode)> {
         let mut all = Vec::new();
         for (&shard, changes) in &self.changes {
-            let key = |change: &ShardChange| match change {
-                ShardChange::Document(key) | ShardChange::MoveIn(key, _) | ShardChange::MoveOut(key) => {
-                    Some(key.clone())
-                }
-                ShardChange::DirectoryEntry(key, _) => {
-                    Some(DocumentKey { container: key.container.directory(), ..key.clone() })
-                }
-                // Whoever wins a unique value keeps it, so nobody queues for one.
-                ShardChange::ValueEntry(_) => None,
-            };
-            all.extend(changes.iter().filter_map(|change| Some(PlacedDocument { shard, key: key(change)? })));
+            let keys = changes.iter().filter_map(ShardChange::key);
+            all.extend(keys.map(|key| (PlacedDocument { shard, key }, Mode::Exclusive)));
         }
         for (&shard, reads) in &self.reads {
-            all.extend(
-                reads
-                    .documents
-                    .iter()
-                    .cloned()
-                    .map(|(container, name)| PlacedDocument { shard, key: DocumentKey { container, name } }),
-            );
+            let keys = reads.documents.iter().cloned().map(|(container, name)| DocumentKey { container, name });
+            all.extend(keys.map(|key| (PlacedDocument { shard, key }, Mode::Shared)));
         }
         all.sort_unstable();
         all
@@ -103,6 +101,37 @@ impl Coordinator {
         let entry = |key: &DocumentKey| footprint.entries.get(key).copied().flatten();
         plan.writes = self.with_kept_metadata(&plan.writes, &plan.changes, entry, footprint.start_ts, deadline).await?;
         Ok(plan)
+    }
+
+    /// The home of the documents of a container, or of those whose shard key has the hash `key_hash`. `None` if they may be on
+    /// several shards, or if clients have no use for it.
+    #[must_use]
+    pub fn home_in(&self, container: &MapContainer, key_hash: Option<u64>) -> Option<Home> {
+        let map =
+            self.router().map().ok().filter(|map| map.nodes.len() > 1 && map.supports(Feature::ChainedCommits))?;
+        let range = container.partitioner().range();
+        if map.shards.overlapping(range).nth(1).is_none() {
+            return Some(Home { hash: range.first, is_by_key: false });
+        }
+        key_hash.map(|hash| Home { hash, is_by_key: true })
+    }
+
+    /// `None` unless both exist, and are on one shard.
+    #[must_use]
+    pub fn common_home(&self, one: Option<Home>, other: Option<Home>) -> Option<Home> {
+        let (one, other) = one.zip(other)?;
+        let shard = |home: Home| self.router().locate_hash(home.hash).ok().map(|shard| shard.id);
+        (one.hash == other.hash || shard(one) == shard(other)).then_some(if other.is_by_key { other } else { one })
+    }
+
+    pub(super) fn home_of(&self, writes: &Writes) -> Option<Home> {
+        let map = self.router().map().ok()?;
+        let mut homes = writes.iter().map(|(key, write)| {
+            let placement = if let Change::Put(content) = &write.change { content.placement } else { None };
+            self.home_in(map.containers.iter().find(|known| known.id == key.container)?, placement.map(|it| it.hash))
+        });
+        let first = homes.next()??;
+        homes.try_fold(first, |all, one| self.common_home(Some(all), one))
     }
 
     pub(super) fn place(&self, footprint: &Footprint) -> Result<ShardPlan, CoordinatorError> {
@@ -161,7 +190,7 @@ impl Coordinator {
                 }
             }
         }
-        if !(reads.containers.is_empty() && reads.folders.is_empty() && reads.selections.is_empty()) {
+        if reads.has_collections() {
             let map = self.router().map()?;
             let shards = reads.ranges.iter().flat_map(|range| map.shards.overlapping(*range)).map(|shard| shard.id);
             for shard in BTreeSet::from_iter(shards) {

@@ -9,23 +9,23 @@
 
 use crate::change::DocumentKey;
 use crate::coordinator::Coordinator;
-use crate::limits::RELEASE_WAIT_MS_MAX;
+use crate::limits::{FAN_OUT_MAX, RELEASE_WAIT_MS_MAX, RETRY_PREFETCHES_MAX};
 use crate::transactions::active::{ActiveTransaction, TransactionGuard};
-use crate::transactions::attempt::{Attempt, NextAttempt, PlacedDocument, Priority};
-use futures::FutureExt;
+use crate::transactions::attempt::{Attempt, Mode, NextAttempt, PlacedDocument, Priority};
+use futures::{FutureExt, StreamExt};
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::limits::CONTAINER_WAIT_MS_MAX;
 use phoenixmldb_shard::txn::reservation::ReservationCommand;
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
-use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp, TxnHandle};
+use phoenixmldb_types::{ContainerId, DocumentName, Feature, ShardId, Timestamp, TxnHandle};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
 impl Coordinator {
     /// Those of some containers in which the caller may delay other writers.
-    fn writable(&self, mut containers: BTreeSet<ContainerId>) -> BTreeSet<ContainerId> {
+    pub(super) fn writable(&self, mut containers: BTreeSet<ContainerId>) -> BTreeSet<ContainerId> {
         let may = |name: &str, needed: Permission| {
             matches!(self.call().caller.check_container(name, Permissions::of(&[needed])), Ok(true))
         };
@@ -44,32 +44,44 @@ impl Coordinator {
         self.send_as_read(shard, &ShardCommand::Reservation(request), deadline).await
     }
 
-    /// Reserves sorted documents, shard by shard. A shard that does not answer is left to the commit, which validates anyway.
+    /// Reserves sorted documents. A request that may wait goes to one shard after the other, which rules out deadlocks. A shard that does
+    /// not answer is left to the commit, which validates anyway.
     async fn reserve(
         &self,
         attempt: &mut Attempt,
-        documents: &[PlacedDocument],
+        documents: &[(PlacedDocument, Mode)],
         snapshot: Option<Timestamp>,
         deadline: Instant,
     ) -> Option<Refusal> {
         let reservation = attempt.priority.reservation;
-        for on_shard in documents.chunk_by(|one, other| one.shard == other.shard) {
-            let shard = on_shard[0].shard;
+        let may_share = self.require(Feature::ChainedCommits).is_ok();
+        let mut requests = Vec::new();
+        for on_shard in documents.chunk_by(|one, other| one.0.shard == other.0.shard) {
+            let shard = on_shard[0].0.shard;
             let this = self.clone();
             let release = async move {
                 let deadline = Instant::now() + Duration::from_millis(RELEASE_WAIT_MS_MAX);
                 drop(this.ask_for_reservation(shard, ReservationCommand::Release(reservation.claim), deadline).await);
             };
             attempt.releases.insert(shard, release.boxed());
-            let documents = on_shard.iter().map(|placed| (placed.key.container, placed.key.name.clone())).collect();
-            let request = ReservationCommand::Reserve { reservation, documents, snapshot };
-            if let Ok(Outcome::Refused(refusal)) = self.ask_for_reservation(shard, request, deadline).await {
+            let (mut documents, mut shared) = (Vec::new(), Vec::new());
+            for (PlacedDocument { key, .. }, mode) in on_shard {
+                let list = if may_share && *mode == Mode::Shared { &mut shared } else { &mut documents };
+                list.push((key.container, key.name.clone()));
+            }
+            let request = ReservationCommand::Reserve { reservation, documents, shared, snapshot };
+            requests.push(self.ask_for_reservation(shard, request, deadline).map(move |answer| (shard, answer)));
+        }
+        let at_once = if snapshot.is_some() { FAN_OUT_MAX } else { 1 };
+        let mut first = None;
+        for (shard, answer) in futures::stream::iter(requests).buffered(at_once).collect::<Vec<_>>().await {
+            if let Ok(Outcome::Refused(refusal)) = answer {
                 // A refusal releases the shard.
                 attempt.releases.remove(&shard);
-                return Some(refusal);
+                first.get_or_insert(refusal);
             }
         }
-        None
+        first
     }
 
     /// What a failed attempt of the same caller has left on this node.
@@ -80,9 +92,9 @@ impl Coordinator {
     /// Waits for the documents that a failed attempt has lost.
     pub(super) async fn queue(&self, priority: Priority, deadline: Instant) -> Attempt {
         let mut attempt = Attempt::new(priority);
-        let writable = self.writable(attempt.priority.documents.iter().map(|placed| placed.key.container).collect());
-        attempt.priority.documents.retain(|placed| writable.contains(&placed.key.container));
-        let documents = Vec::from_iter(attempt.priority.documents.iter().cloned());
+        let writable = self.writable(attempt.priority.documents.keys().map(|placed| placed.key.container).collect());
+        attempt.priority.documents.retain(|placed, _| writable.contains(&placed.key.container));
+        let documents = Vec::from_iter(attempt.priority.documents.clone());
         self.reserve(&mut attempt, &documents, None, deadline).await;
         attempt
     }
@@ -93,12 +105,12 @@ impl Coordinator {
         &self,
         guard: &mut TransactionGuard,
         mut attempt: Attempt,
-        documents: &[PlacedDocument],
-        touched: &[PlacedDocument],
+        documents: &[(PlacedDocument, Mode)],
+        touched: &[(PlacedDocument, Mode)],
         deadline: Instant,
     ) -> Result<Attempt, CoordinatorError> {
         let transaction = guard.transaction.clone();
-        attempt.priority.documents.extend(documents.iter().cloned());
+        attempt.priority.add(documents.iter().cloned());
         let refusal = self.reserve(&mut attempt, documents, Some(transaction.read_ts()), deadline).await;
         let Some(conflict) = refusal.and_then(|refusal| self.conflict_of(&refusal)) else { return Ok(attempt) };
         self.record_failure(&transaction, Some(&attempt), &conflict, &[documents, touched].concat(), &[]);
@@ -122,7 +134,7 @@ impl Coordinator {
             }
         };
         if let Refusal::Locked { container, name, holder } = refusal {
-            return Some(conflict(container, name, Some(holder.handle()), 0));
+            return Some(conflict(container, name, Some(holder.handle()).filter(|it| it.0 != Timestamp::ZERO), 0));
         }
         let Refusal::Conflict { container, name, version, writer } = refusal else { return None };
         let winner = (writer != version && *writer != Timestamp::ZERO).then_some(TxnHandle(*writer));
@@ -136,7 +148,7 @@ impl Coordinator {
         transaction: &ActiveTransaction,
         attempt: Option<&Attempt>,
         error: &CoordinatorError,
-        touched: &[PlacedDocument],
+        touched: &[(PlacedDocument, Mode)],
         scanned: &[PlacedDocument],
     ) {
         let CoordinatorError::TransactionConflict { container, document, .. } = error else { return };
@@ -144,22 +156,24 @@ impl Coordinator {
         self.shape_statistics().record_contention(container, document);
         let is_lost =
             |key: &DocumentKey| key.name.as_str() == document && self.container_name(key.container) == *container;
-        touched
-            .iter()
+        let documents = || touched.iter().map(|(placed, _)| placed);
+        documents()
             .filter(|placed| is_lost(&placed.key))
             .for_each(|placed| self.conflicts().record_document(&placed.key));
         let mut priority =
             attempt.map_or_else(|| Priority::of_first(transaction.handle), |attempt| attempt.priority.clone());
-        priority.documents.extend(touched.iter().filter(|placed| self.conflicts().is_contended(&placed.key)).cloned());
+        priority.add(touched.iter().filter(|(placed, _)| self.conflicts().is_contended(&placed.key)).cloned());
         let took = transaction.begun.elapsed();
-        if took < Duration::from_millis(CONTAINER_WAIT_MS_MAX) && !touched.iter().any(|placed| is_lost(&placed.key)) {
+        if took < Duration::from_millis(CONTAINER_WAIT_MS_MAX) && !documents().any(|placed| is_lost(&placed.key)) {
             let is_of_container = |placed: &&PlacedDocument| self.container_name(placed.key.container) == *container;
-            priority.documents.extend(scanned.iter().filter(is_of_container).cloned());
+            priority.add(scanned.iter().filter(is_of_container).map(|placed| (placed.clone(), Mode::Exclusive)));
         }
         let priority = priority.next(took, touched.iter().cloned());
-        let mut shards = touched.iter().chain(&priority.documents).map(|placed| placed.shard);
+        let is_document = |placed: &&PlacedDocument| !placed.key.container.is_directory();
+        let mut shards = documents().filter(is_document).chain(priority.documents.keys()).map(|placed| placed.shard);
         let shard = shards.next().filter(|first| shards.all(|other| other == *first));
-        self.conflicts()
-            .record_retry(transaction.handle, NextAttempt { owner: transaction.owner.clone(), priority, shard });
+        let expected = documents().filter(is_document).take(RETRY_PREFETCHES_MAX).cloned().collect();
+        let next = NextAttempt { owner: transaction.owner.clone(), priority, shard, expected };
+        self.conflicts().record_retry(transaction.handle, next);
     }
 }

@@ -5,8 +5,9 @@
 //! clients that ask again. If there are too many of them, the oldest are forgotten first.
 
 use crate::limits::{BUFFERED_BYTES_MAX, ENDED_KEPT_MS, ENDED_TRANSACTIONS_MAX, OPEN_TRANSACTIONS_MAX};
-use crate::transactions::active::{ActiveTransaction, BeginRequest};
+use crate::transactions::active::{ActiveTransaction, BeginRequest, Statements};
 use crate::transactions::containers::Containers;
+use crate::transactions::read_log::ReadLog;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::OpenTransaction;
@@ -82,7 +83,7 @@ impl TransactionTable {
         owner: Option<String>,
         containers: Containers,
     ) -> Result<Arc<ActiveTransaction>, CoordinatorError> {
-        let transaction = ActiveTransaction::new(handle, request, owner, containers, &self.memory);
+        let transaction = Arc::new(ActiveTransaction::new(handle, request, owner, containers.into(), &self.memory));
         let mut entries = self.entries.lock();
         if entries.is_closed {
             return Err(CoordinatorError::ShuttingDown);
@@ -100,12 +101,31 @@ impl TransactionTable {
             // After a timeout this lock ends the transaction, which drops its changes.
             drop(watched.lock().await);
             drop(watched.attempt.lock().take());
+            drop(std::mem::take(&mut *watched.statements.lock()));
+            watched.read_log.get().inspect(|log| log.close());
             if let Some(table) = table.upgrade() {
                 table.entries.lock().end(watched.handle);
             }
             drop(unfinished);
         });
         Ok(transaction)
+    }
+
+    /// Lets the commit of a new transaction be chained, and keeps the statements of its client for a replay.
+    pub(crate) fn allow_chain(&self, transaction: &ActiveTransaction) {
+        transaction.read_log.get_or_init(|| Arc::new(ReadLog::new(transaction.read_ts())));
+        *transaction.statements.lock() =
+            Statements::OfClient { done: Vec::new(), memory: self.memory.reservation(), is_running: false };
+    }
+
+    /// See [`ActiveTransaction::for_replay`]. It is not in the table.
+    pub(crate) fn replay_of(
+        &self,
+        original: &ActiveTransaction,
+        log: ReadLog,
+        result: Vec<u8>,
+    ) -> Arc<ActiveTransaction> {
+        Arc::new(original.for_replay(log, result, &self.memory))
     }
 
     /// Rejects new transactions from now on. Returns whether any are unfinished.

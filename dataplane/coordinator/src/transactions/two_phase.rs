@@ -12,7 +12,7 @@
 use crate::change::{DocumentKey, ShardChange};
 use crate::coordinator::Coordinator;
 use crate::crash_point::reach;
-use crate::transactions::plan::{Footprint, ShardPlan};
+use crate::transactions::plan::{Chain, Footprint, ShardPlan};
 use crate::transactions::steps::unexpected_outcome;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -52,6 +52,8 @@ pub(crate) struct CommitDriver {
     pub(crate) result: Vec<u8>,
     pub(crate) findings: Arc<Findings>,
     pub(crate) claim: Option<Claim>,
+    /// Replaces the validation of `plan.reads`.
+    pub(crate) chain: Option<Chain>,
 }
 
 /// What the driver learns besides the outcome of the commit.
@@ -63,6 +65,8 @@ pub(crate) struct Findings {
     pub(crate) failure: Mutex<Option<CoordinatorError>>,
     /// The timestamp of the last successful validation, from which the next one continues.
     pub(crate) validated_until: Mutex<Timestamp>,
+    /// The number of documents that the last replay has written.
+    pub(crate) replayed_documents: Mutex<Option<u64>>,
 }
 
 /// A shard of the plan has been split before the decision.
@@ -104,10 +108,16 @@ impl CommitDriver {
         answer: &mut Option<impl FnOnce(Result<Timestamp, CoordinatorError>)>,
     ) -> Result<(), Outdated> {
         let writers: BTreeSet<ShardId> = self.plan.changes.keys().copied().collect();
-        let is_alone = writers.iter().chain(self.plan.reads.keys()).all(|shard| *shard == self.txn.anchor);
+        let is_anchor = |shard: &ShardId| *shard == self.txn.anchor;
+        let is_alone = writers.iter().chain(self.plan.reads.keys()).all(is_anchor);
         // Only a leader can validate selections, so they cannot be a part of the log entry.
         let has_selections = !self.plan.reads.is_empty() && !self.footprint.reads.selections.is_empty();
-        let in_one_entry = if is_alone && !has_selections && (self.commit_stamp.is_none() || is_anchor_last) {
+        let in_one_entry = if let Some(chain) = &self.chain {
+            match writers.iter().all(is_anchor) {
+                true => Some(self.settle_only_step(self.chained_step(chain, &[chain.shard]).await).await),
+                false => None,
+            }
+        } else if is_alone && !has_selections && (self.commit_stamp.is_none() || is_anchor_last) {
             Some(self.commit_on_one_shard().await)
         } else if !*has_prepared && self.may_hold() {
             Box::pin(self.commit_held()).await
@@ -168,12 +178,13 @@ impl CommitDriver {
     /// locks, so both need the anchor to prepare. So does an anchor without a quorum: a failed prepare lets the other
     /// shards roll back at once, whereas a failed `CommitLast` leaves their locks until the anchor returns.
     pub(super) fn lets_anchor_commit_last(&self) -> bool {
-        self.plan.reads.is_empty()
-            && self.stamp.is_none()
-            && !self.coordinator.router().has_lost_quorum(self.txn.anchor)
+        self.chain.is_some()
+            || self.plan.reads.is_empty()
+                && self.stamp.is_none()
+                && !self.coordinator.router().has_lost_quorum(self.txn.anchor)
     }
 
-    fn last_step(&self, epoch: Epoch, participants: &[ShardId]) -> TxnCommand {
+    pub(super) fn last_step(&self, epoch: Epoch, participants: &[ShardId]) -> TxnCommand {
         TxnCommand::CommitLast {
             txn: self.txn,
             epoch,
@@ -181,13 +192,18 @@ impl CommitDriver {
             deadline: self.expires,
             participants: participants.to_vec(),
             intents: self.intents(self.txn.anchor),
+            bases: self.chain.as_ref().map(|chain| chain.bases.clone()).unwrap_or_default(),
             receipt: self.receipt(Timestamp::ZERO).map(Box::new),
         }
     }
 
     async fn commit_last(&self, participants: &[ShardId]) -> Result<Event, Outdated> {
         let step = |epoch| self.last_step(epoch, participants);
-        let verdict = match self.step_in_epoch(self.txn.anchor, step, self.deadline).await {
+        let answer = match &self.chain {
+            Some(chain) => Box::pin(self.chained_step(chain, participants)).await,
+            None => self.step_in_epoch(self.txn.anchor, step, self.deadline).await,
+        };
+        let verdict = match answer {
             Ok(Outcome::Transaction(status @ TxnStatus::Committed { .. })) => return Ok(Event::Decided(status)),
             Ok(Outcome::Refused(refusal)) => Verdict::Refused(refusal),
             Ok(outcome) => Verdict::Unreachable(unexpected_outcome(&outcome).to_string()),
@@ -325,7 +341,7 @@ impl CommitDriver {
 
     /// Has a shard carry out a step that depends on the shard map. If the shard has a newer map, waits for that map and
     /// asks again.
-    async fn step_in_epoch(
+    pub(super) async fn step_in_epoch(
         &self,
         shard: ShardId,
         step: impl Fn(Epoch) -> TxnCommand,
@@ -566,7 +582,8 @@ impl CommitDriver {
             stamp: self.stamp_on(shard),
         };
         Ok(match self.step_in_epoch(shard, step, self.deadline).await {
-            Err(CoordinatorError::ShardSplit { .. }) => return Err(Outdated),
+            // A chained commit is not planned again, because its bases belong to one plan.
+            Err(CoordinatorError::ShardSplit { .. }) if self.chain.is_none() => return Err(Outdated),
             // An earlier attempt has been answered, so this transaction must not happen. Any refusal does that.
             Ok(outcome) if self.is_earlier_answer(&outcome) => Event::Refused(shard, Refusal::Ended),
             Ok(Outcome::Prepared) => Event::Prepared(shard),

@@ -1,6 +1,6 @@
 //! The calls of an open transaction. It sees its own writes first, and everything else as of its start timestamp.
 
-use crate::change::{DocumentKey, Write};
+use crate::change::{DocumentKey, Home, Write};
 use crate::coordinator::Coordinator;
 use crate::documents::blocks::may_refer_to_blocks;
 use crate::documents::encode::{bounded_metadata, encode_binary, encode_document};
@@ -8,18 +8,19 @@ use crate::documents::prefetch::ReadOptions;
 use crate::documents::request::{DeleteRequest, DocumentInfo, DocumentRef, PutRequest, ReadAnswer};
 use crate::documents::validation::Admitted;
 use crate::fingerprint::{Fingerprint, stamped};
-use crate::limits::{RETRY_DOCUMENTS_MAX, TRANSACTION_TIMEOUT_MS_MAX, TRANSACTION_TIMEOUT_MS_MIN};
-use crate::transactions::active::{ActiveTransaction, BeginRequest, TransactionGuard, TransactionState};
-use crate::transactions::attempt::{Attempt, PlacedDocument, Priority, Retry};
+use crate::limits::{FIRM_ATTEMPTS_MIN, RETRY_DOCUMENTS_MAX, TRANSACTION_TIMEOUT_MS_MAX, TRANSACTION_TIMEOUT_MS_MIN};
+use crate::transactions::active::{ActiveTransaction, BeginRequest, Statements, TransactionGuard, TransactionState};
+use crate::transactions::attempt::{Attempt, Mode, PlacedDocument, Priority, Retry};
 use crate::transactions::containers::Containers;
+use futures::FutureExt;
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::transport::{ContentWanted, OpenTransaction, Read, Served, Stored};
+use phoenixmldb_protocol::transport::{ContentWanted, OpenTransaction, Read, Stored};
 use phoenixmldb_shard::{Change, SessionStamp};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{ContainerName, MapContainer, Metadata, ShardId, Timestamp, TxnHandle, boxed};
+use phoenixmldb_types::{ContainerName, Feature, MapContainer, Metadata, ShardId, Timestamp, TxnHandle, boxed};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -90,21 +91,38 @@ impl Coordinator {
         // confused with its successor.
         let containers = Containers::new(self.router().map()?);
         let mut attempt = None;
-        let mut spare = None;
+        let mut expected = Vec::new();
         if let Some(next) = next {
-            let arrived = Instant::now();
-            attempt = Some(Box::pin(self.queue(next.priority.clone(), deadline - limit / 2)).await);
-            spare = self.spare_snapshot(&next, arrived);
+            attempt = Some(Box::pin(self.queue(next.priority, deadline - limit / 2)).await);
+            expected = next.expected;
         }
-        let start_ts = match spare {
-            Some(spare) => spare,
-            None => self.now(deadline.saturating_duration_since(Instant::now())).await?,
-        };
+        let start_ts = self.now(deadline.saturating_duration_since(Instant::now())).await?;
         let owner = self.call().caller.user.clone();
         let transaction = self.transactions().insert(TxnHandle(start_ts), request, owner, containers)?;
+        // A late attempt relies on its reservations alone.
+        let is_late =
+            attempt.as_ref().is_some_and(|attempt| attempt.priority.reservation.claim.attempt >= FIRM_ATTEMPTS_MIN);
+        if may_queue && !is_late && transaction.validates_reads() && self.require(Feature::ChainedCommits).is_ok() {
+            self.transactions().allow_chain(&transaction);
+        }
+        self.prefetch_expected(&transaction, expected);
         *transaction.attempt.lock() =
             attempt.or_else(|| may_queue.then(|| Attempt::new(Priority::of_first(transaction.handle))));
         Ok(transaction.describe(self.router().own()))
+    }
+
+    /// Reads the documents of a failed attempt all at once, because others wait while its retry reads them.
+    fn prefetch_expected(&self, transaction: &ActiveTransaction, mut expected: Vec<PlacedDocument>) {
+        expected.retain(|placed| !self.router().leads(placed.shard));
+        let Some(map) = self.router().map().ok().filter(|_| expected.len() > 1) else { return };
+        let deadline = transaction.begun + transaction.request.timeout;
+        let options =
+            ReadOptions { read: Read::Snapshot(transaction.read_ts()), content: ContentWanted::Beginning, deadline };
+        for PlacedDocument { key, .. } in expected {
+            if let Some(container) = map.containers.iter().find(|known| known.id == key.container) {
+                transaction.prefetcher.request(self, container.clone(), key.name, options).now_or_never();
+            }
+        }
     }
 
     /// Looks up, in the background, whether documents exist that the next calls of a transaction will ask about. Each is given by
@@ -173,7 +191,8 @@ impl Coordinator {
         let may_see = |transaction: &Arc<ActiveTransaction>| {
             caller.owns(transaction.owner.as_deref()) || or.is_some_and(|or| caller.rights.has(Permissions::of(&[or])))
         };
-        let transaction = self.transactions().get(handle).filter(may_see);
+        let replay = self.replay().map(|replay| replay.0.clone()).filter(|replay| replay.handle == handle);
+        let transaction = replay.or_else(|| self.transactions().get(handle)).filter(may_see);
         let node = || self.router().own().to_string();
         transaction.ok_or_else(|| CoordinatorError::TransactionNotOpen { txn: handle, node: node() })
     }
@@ -189,22 +208,23 @@ impl Coordinator {
     ) -> Result<ReadAnswer, CoordinatorError> {
         let read_ts = guard.transaction.read_ts();
         let transaction = guard.transaction.clone();
+        let this = self.reading_for(Some(&transaction));
         let (key, buffer) = (document.key(), guard.buffer());
         let Some(own) = buffer.writes.get(&key) else {
             let options =
                 ReadOptions { read: Read::Snapshot(read_ts), content: ContentWanted::whole_if(with_content), deadline };
-            let answer = transaction.prefetcher.read(self, document, options).await?;
+            let answer = transaction.prefetcher.read(&this, document, options).await?;
             if transaction.validates_reads() {
                 buffer.reads.documents.insert(key, document.container.name.clone());
             }
             return Ok(answer);
         };
-        let served = Served { read_ts, node: self.router().own().to_string(), ..Served::default() };
+        let served = self.served_here(Read::Snapshot(read_ts));
         let Change::Put(written) = &own.change else { return Ok(ReadAnswer { document: None, served }) };
         let info = self.uncommitted_info(document, written)?;
         let mut content = with_content.then(|| written.clone());
         if let Some(content) = content.as_mut().filter(|content| content.metadata.is_none()) {
-            content.metadata = self.stored_metadata(document, Read::Snapshot(read_ts), deadline).await?;
+            content.metadata = this.stored_metadata(document, Read::Snapshot(read_ts), deadline).await?;
         }
         Ok(ReadAnswer { document: Some((info, content)), served })
     }
@@ -223,7 +243,7 @@ impl Coordinator {
             Some(Change::Put(own)) if own.metadata.is_some() => return Ok(own.metadata.clone()),
             Some(Change::Put(_)) | None => {}
         }
-        self.stored_metadata(document, read, deadline).await
+        self.reading_for(Some(&guard.transaction)).stored_metadata(document, read, deadline).await
     }
 
     /// The metadata that a document keeps when a transaction has put it without metadata.
@@ -246,16 +266,7 @@ impl Coordinator {
     ) -> Result<DocumentInfo, CoordinatorError> {
         let (container, name) = (&document.container.name, document.name);
         let shard = self.router().locate_document(document.container, name, written)?.id;
-        let stored = Stored {
-            name: name.clone(),
-            version: Timestamp::ZERO,
-            created: Timestamp::ZERO,
-            bytes: written.text_bytes,
-            nodes: written.nodes,
-            content_hash: written.content_hash,
-            placed_by: written.placement.map(|placement| placement.hash),
-            media_type: written.media_type.clone(),
-        };
+        let stored = Stored::uncommitted(name.clone(), written);
         Ok(DocumentInfo {
             container: container.clone(),
             container_id: document.container.id,
@@ -284,6 +295,8 @@ impl Coordinator {
         let name = self.meant_name(&container, name, deadline).await?;
         let document = DocumentRef { container: &container, name: &name };
         let mut guard = lock_for_write(&transaction).await?;
+        // Its reservation already keeps it from losing.
+        *transaction.statements.lock() = Statements::Unknown;
         let mut placed = PlacedDocument { shard: self.router().locate(&container, &name)?.id, key: document.key() };
         if container.is_keyed() {
             match self.directory_entry(document, Read::At(transaction.read_ts()), deadline).await?.0 {
@@ -303,7 +316,7 @@ impl Coordinator {
         }
         let mut attempt = transaction.attempt.lock().take().unwrap_or_else(|| Attempt::new(Priority::of_first(handle)));
         attempt.priority.reservation.is_firm = true;
-        let attempt = self.reserve_at_once(&mut guard, attempt, &[placed], &[], deadline).await?;
+        let attempt = self.reserve_at_once(&mut guard, attempt, &[(placed, Mode::Exclusive)], &[], deadline).await?;
         *transaction.attempt.lock() = Some(attempt);
         Ok(())
     }
@@ -512,6 +525,12 @@ impl Coordinator {
     #[must_use]
     pub fn owns(&self, open: &OpenTransaction) -> bool {
         self.call().caller.owns(open.owner.as_deref())
+    }
+
+    /// The home of what a transaction of this node has committed.
+    #[must_use]
+    pub fn home_of_commit(&self, handle: TxnHandle) -> Option<Home> {
+        self.transactions().get(handle)?.home.get().copied()
     }
 
     /// Shards of the documents that a transaction has written so far; none if another node coordinates the transaction.

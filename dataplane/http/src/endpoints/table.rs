@@ -219,7 +219,11 @@ impl Table {
                 // The record lists the files, so a request has to verify its version too.
                 let record = SourceId::Application(name.clone());
                 let version = sources[&record].version;
-                code.versions.push(CodeVersion { container: record.container(), document: record.document(), version });
+                code.versions.push(CodeVersion {
+                    container: record.container().to_owned(),
+                    document: record.document(),
+                    version,
+                });
                 code.files = Some(files.documents.clone());
                 code.files_subject = Some(files.subject.clone());
             }

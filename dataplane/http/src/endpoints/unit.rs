@@ -115,7 +115,7 @@ impl Unit {
             let document = id.document();
             digest.update(Sha256::digest(&document));
             digest.update(source.digest);
-            code.versions.push(CodeVersion { container: id.container(), document, version: source.version });
+            code.versions.push(CodeVersion { container: id.container().to_owned(), document, version: source.version });
             if let SourceId::Module(namespace) = id {
                 code.modules.insert(namespace.clone(), source.text.clone());
             }

@@ -59,7 +59,8 @@
  * @typedef {{node: string, intervalMs: number, samples: MetricsSample[]}} MetricsHistory
  * @typedef {{endpoint: string, shape: string, calls: number, totalTimeUs: number, maxTimeUs: number,
  *   documentsRead: number, peakMemoryBytes: number, conflicts: number, errors: number, overloaded: number,
- *   idleMs: number, shardsVisited: number, advice?: string}} ShapeStatistics
+ *   idleMs: number, shardsVisited: number, commits: number, committedShards: number, advice?: string,
+ *   contentionAdvice?: string}} ShapeStatistics
  * @typedef {{shapes: ShapeStatistics[], totalShapes: number, evictedShapes: number, missingNodes: string[],
  *   contendedDocuments: {container: string, name: string, conflicts: number}[]}} QueryStatistics
  */

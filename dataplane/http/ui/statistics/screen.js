@@ -56,6 +56,11 @@ const FIGURES = [
     // Retried executions have visited shards too.
     text: ({ shardsVisited, calls, conflicts }) => number(shardsVisited / Math.max(calls + conflicts, 1)),
   },
+  {
+    title: "Shards per commit",
+    column: "roomy",
+    text: ({ committedShards, commits }) => commits ? number(committedShards / commits) : "–",
+  },
   { title: "Last seen", text: (shape) => `${duration(shape.idleMs)} ago` },
 ];
 
@@ -67,7 +72,7 @@ function bodyFirst(shape) {
 
 /** @param {ShapeStatistics} statistics */
 function showDetails(statistics) {
-  const { shape, endpoint, advice } = statistics;
+  const { shape, endpoint, advice, contentionAdvice } = statistics;
   const edit = () => {
     dialog.close();
     location.hash = route("query", { text: shape });
@@ -80,6 +85,8 @@ function showDetails(statistics) {
       "stack",
       shape && h("div", "code-box", highlighted(visible(shape), "xquery")),
       advice && notice("info", "This query could ask fewer shards", h("p", "", capitalize(visible(advice)))),
+      contentionAdvice &&
+        notice("info", "These transactions could conflict less", h("p", "", capitalize(contentionAdvice))),
       h(
         "dl",
         "facts",
@@ -102,13 +109,14 @@ function shapeTable(shapes, order) {
     title: figure.title,
     class: `numeric ${figure.order === order ? "sorted" : figure.column === "roomy" ? "roomy-only" : ""}`,
   }));
-  const label = (/** @type {ShapeStatistics} */ { shape, endpoint, advice }, /** @type {number} */ index) =>
+  /** @type {(statistics: ShapeStatistics, index: number) => HTMLElement} */
+  const label = ({ shape, endpoint, advice, contentionAdvice }, index) =>
     h(
       "button",
       { type: "button", "data-shape": index },
       endpoint && badge("endpoint"),
       h("code", "", visible(endpoint || bodyFirst(shape))),
-      advice && badge("advice", "info"),
+      (advice || contentionAdvice) && badge("advice", "info"),
     );
   return table(
     [{ title: "Query", class: "shape" }, ...columns],

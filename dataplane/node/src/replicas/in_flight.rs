@@ -2,9 +2,12 @@
 //!
 //! A write registers before it asks for its timestamp. A reader that got its own timestamp afterwards waits until every
 //! registered write either has a larger timestamp or is decided. After that no write can commit at or below the
-//! reader's timestamp. A get without a timestamp waits for the registered write to its document.
+//! reader's timestamp. A read by name waits only for the writes to its document.
 
+use super::proposals::Proposals;
 use super::reservations::Reservations;
+use futures::FutureExt;
+use futures::future::Either;
 use parking_lot::Mutex;
 use phoenixmldb_raft::LeaderToken;
 use phoenixmldb_shard::entry::Entry;
@@ -17,16 +20,18 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::sync::{Notify, OnceCell, OwnedMutexGuard, RwLock, RwLockWriteGuard};
+use tokio::sync::{Notify, OnceCell, OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock, RwLockWriteGuard};
 
-/// The write that holds the document's latch has locked it; the next writes wait for it.
-type LatchMutex = Arc<tokio::sync::Mutex<()>>;
+/// Chained commits share the latch of a document, and any other write has it alone. It is granted in the order of arrival.
+type LatchLock = Arc<RwLock<()>>;
+
+type LatchGuard = Either<OwnedRwLockWriteGuard<()>, OwnedRwLockReadGuard<()>>;
 
 /// A document that is being written.
 #[derive(Default)]
 struct LatchedDocument {
-    mutex: LatchMutex,
-    /// The number of the last write to it that has registered.
+    lock: LatchLock,
+    /// The number of the last write to it that has registered, apart from chained commits.
     write: Option<u64>,
 }
 
@@ -40,6 +45,9 @@ pub(crate) struct InFlight {
     /// A split locks this for writing while it waits for the unfinished transactions.
     admission: RwLock<()>,
     pub(crate) reservations: Reservations,
+    pub(crate) proposals: Proposals,
+    /// Notified when this leader has resolved the locks of a transaction.
+    pub(crate) resolved: Notify,
     /// The commits that wait for their confirmation, by timestamp.
     unconfirmed: Mutex<BTreeMap<Timestamp, HeldCommit>>,
     resolutions: Mutex<BTreeMap<TxnId, Weak<OnceCell<bool>>>>,
@@ -54,6 +62,13 @@ struct Writes {
     commits: BTreeMap<u64, Timestamp>,
     /// Those of these writes that are held, or have been until their confirmation.
     held: BTreeMap<u64, Arc<HeldWrite>>,
+}
+
+impl Writes {
+    /// Whether one of these writes is undecided, and has either no timestamp or one up to `at`.
+    fn may_commit_until(&self, numbers: &[u64], at: Timestamp) -> bool {
+        numbers.iter().filter_map(|number| self.open.get(number)).any(|ts| ts.is_none_or(|ts| ts <= at))
+    }
 }
 
 /// A commit that has its latches and its timestamp, and waits for its confirmation.
@@ -84,7 +99,7 @@ pub(crate) struct Ticket {
 pub(crate) struct Latch {
     shard: Arc<InFlight>,
     key: (ContainerId, DocumentName),
-    guard: Option<OwnedMutexGuard<()>>,
+    guard: Option<LatchGuard>,
     /// Another write held the latch when this one asked for it.
     pub(crate) was_contended: bool,
 }
@@ -136,30 +151,48 @@ impl InFlight {
         Ticket { shard: self.clone(), number }
     }
 
-    /// Waits for the write to a document that may already have a timestamp. Later writes get timestamps above every one
-    /// that was given out before this call. Cancel safe.
-    pub(crate) async fn wait_document_decided(&self, container: ContainerId, name: &DocumentName) {
-        let write = {
-            let documents = self.latches.lock();
-            if documents.is_empty() {
-                None
-            } else {
-                documents.get(&(container, name.clone())).and_then(|found| found.write)
-            }
-        };
-        let Some(number) = write.filter(|_| !planted::on(Bug::GetPastWrites)) else { return };
-        self.wait_while(|writes| writes.open.contains_key(&number)).await;
+    /// The numbers of the writes to these documents that may be undecided.
+    fn writes_to(&self, container: ContainerId, names: &[DocumentName]) -> Vec<u64> {
+        let documents = || names.iter().map(|name| (container, name.clone()));
+        let mut numbers = Vec::new();
+        let latches = self.latches.lock();
+        // Every write in flight has latches.
+        if latches.is_empty() {
+            return numbers;
+        }
+        numbers.extend(documents().filter_map(|document| latches.get(&document)?.write));
+        drop(latches);
+        let proposals = self.proposals.lock();
+        for document in documents().take_while(|_| !proposals.is_empty()) {
+            numbers.extend(proposals.of(&document).iter().map(|proposal| proposal.write));
+        }
+        numbers
+    }
+
+    /// As [`InFlight::wait_decided`], for the writes to some documents. Later ones get timestamps above every one that was given out
+    /// before this call. Cancel safe.
+    pub(crate) async fn wait_documents_decided(&self, container: ContainerId, names: &[DocumentName], at: Timestamp) {
+        let numbers = self.writes_to(container, names);
+        let bug = if at == Timestamp::MAX { Bug::GetPastWrites } else { Bug::ReadPastWrites };
+        if !numbers.is_empty() && !planted::on(bug) {
+            self.wait_while(|writes| writes.may_commit_until(&numbers, at)).await;
+        }
     }
 
     /// Waits until a new snapshot includes the writes to a document that have arrived so far. Cancel safe.
-    pub(crate) async fn wait_timestamped(self: &Arc<Self>, document: &(ContainerId, DocumentName)) {
-        let only_write = match self.latches.lock().get(document) {
+    pub(crate) async fn wait_timestamped(self: &Arc<Self>, document @ (container, name): &(ContainerId, DocumentName)) {
+        let (is_shared, only_write) = match self.latches.lock().get(document) {
             None => return,
-            // The table and the holder own the mutex, and so would a waiting write.
-            Some(latched) => latched.write.filter(|_| Arc::strong_count(&latched.mutex) == 2),
+            // The table and the holder own the lock, and so would a waiting write.
+            Some(latched) => {
+                (latched.lock.try_read().is_ok(), latched.write.filter(|_| Arc::strong_count(&latched.lock) == 2))
+            }
         };
-        if !only_write.is_some_and(|number| matches!(self.writes.lock().open.get(&number), Some(Some(_)))) {
-            drop(self.latch(document.0, &document.1).await);
+        if is_shared {
+            let numbers = self.writes_to(*container, std::slice::from_ref(name));
+            self.wait_while(|writes| writes.may_commit_until(&numbers, Timestamp::ZERO)).await;
+        } else if !only_write.is_some_and(|number| matches!(self.writes.lock().open.get(&number), Some(Some(_)))) {
+            drop(self.latch(*container, name).await);
         }
     }
 
@@ -245,18 +278,36 @@ impl InFlight {
         latches
     }
 
+    /// As [`Self::latch_all`], for a chained commit.
+    pub(crate) async fn share_latches(self: &Arc<Self>, documents: &[(ContainerId, DocumentName)]) -> Vec<Latch> {
+        let mut latches = Vec::with_capacity(documents.len());
+        for document in documents {
+            latches.push(self.acquire(document.clone(), |lock| lock.read_owned().map(Either::Right)).await);
+        }
+        latches
+    }
+
     /// Waits for the right to write a document. Cancel safe.
     pub(crate) async fn latch(self: &Arc<Self>, container: ContainerId, name: &DocumentName) -> Latch {
-        let key = (container, name.clone());
-        let mutex = self.latches.lock().entry(key.clone()).or_default().mutex.clone();
-        let (guard, was_contended) = match mutex.clone().try_lock_owned() {
-            Ok(guard) => (guard, false),
-            Err(_) => {
-                let _waiting = CountedWaiter::new(&self.waiting_for_latch);
-                (mutex.lock_owned().await, true)
-            }
-        };
-        Latch { shard: self.clone(), key, guard: Some(guard), was_contended }
+        self.acquire((container, name.clone()), |lock| lock.write_owned().map(Either::Left)).await
+    }
+
+    async fn acquire<F: Future<Output = LatchGuard>>(
+        self: &Arc<Self>,
+        key: (ContainerId, DocumentName),
+        lock: impl FnOnce(LatchLock) -> F,
+    ) -> Latch {
+        // It exists first, so that a write which is canceled while it waits leaves no entry behind.
+        let mut latch = Latch { shard: self.clone(), key, guard: None, was_contended: false };
+        let shared = self.latches.lock().entry(latch.key.clone()).or_default().lock.clone();
+        let mut locking = std::pin::pin!(tokio::task::coop::unconstrained(lock(shared)));
+        latch.guard = (&mut locking).now_or_never();
+        if latch.guard.is_none() {
+            let _waiting = CountedWaiter::new(&self.waiting_for_latch);
+            latch.was_contended = true;
+            latch.guard = Some(locking.await);
+        }
+        latch
     }
 }
 
@@ -277,6 +328,10 @@ impl Drop for CountedWaiter<'_> {
 }
 
 impl Ticket {
+    pub(crate) const fn number(&self) -> u64 {
+        self.number
+    }
+
     /// Notes that the write commits a transaction. Call it before asking for the write's timestamp.
     pub(crate) fn set_transaction(&self, start_ts: Timestamp) {
         self.shard.writes.lock().commits.insert(self.number, start_ts);
@@ -310,8 +365,8 @@ impl Drop for Latch {
     fn drop(&mut self) {
         let mut latches = self.shard.latches.lock();
         self.guard.take();
-        // The table owns the mutex, and so does every waiting write. Without such a write the entry can go.
-        if latches.get(&self.key).is_some_and(|document| Arc::strong_count(&document.mutex) == 1) {
+        // The table owns the lock, and so does every other holder or waiting write. Without them the entry can go.
+        if latches.get(&self.key).is_some_and(|document| Arc::strong_count(&document.lock) == 1) {
             latches.remove(&self.key);
         }
     }
@@ -364,13 +419,28 @@ mod tests {
     async fn a_get_waits_only_for_a_registered_write_to_its_document() {
         let shard = Arc::new(InFlight::default());
         let name = |text: &str| DocumentName::parse(text).unwrap();
-        let must_wait = |text: &str| shard.wait_document_decided(ContainerId(1), &name(text)).now_or_never().is_none();
+        let must_wait = |text: &str| {
+            shard.wait_documents_decided(ContainerId(1), &[name(text)], Timestamp::MAX).now_or_never().is_none()
+        };
         let latches = [shard.latch(ContainerId(1), &name("a")).await];
         assert!(!must_wait("a"), "the write cannot have a timestamp yet");
         let ticket = shard.register(&latches);
         assert!(must_wait("a") && !must_wait("b"));
         drop(ticket);
         assert!(!must_wait("a"));
+    }
+
+    #[tokio::test]
+    async fn no_commit_joins_a_chain_before_a_write_that_waits_for_it() {
+        let shard = Arc::new(InFlight::default());
+        let documents = [(ContainerId(1), DocumentName::parse("a").unwrap())];
+        let chain = [shard.share_latches(&documents).await, shard.share_latches(&documents).await];
+        let mut put = Box::pin(shard.latch_all(&documents));
+        assert!((&mut put).now_or_never().is_none());
+        assert!(shard.share_latches(&documents).now_or_never().is_none());
+        drop(chain);
+        drop(put.await);
+        assert!(shard.latches.lock().is_empty());
     }
 
     #[tokio::test]

@@ -68,21 +68,20 @@ impl Replicas {
         let guard = self.state_changes(shard).guard();
         let at = match read {
             Read::Newest | Read::At(_) | Read::Snapshot(_) => {
-                let at = match read {
-                    Read::At(at) | Read::Snapshot(at) => {
-                        self.wait_decided(shard, &group, at).await?;
-                        at
-                    }
-                    Read::Newest | Read::Stale | Read::StaleAt(_) => {
-                        // Such a write may precede, in timestamp order, one that has been acknowledged elsewhere.
-                        if let LockScope::Document(container, name) = scope {
-                            let in_flight = self.in_flight(shard);
-                            self.while_committing(shard, &group, in_flight.wait_document_decided(container, name))
-                                .await?;
-                        }
-                        Timestamp::MAX
-                    }
+                let at = read.timestamp().unwrap_or(Timestamp::MAX);
+                let named = match scope {
+                    LockScope::Document(container, name) => Some((container, std::slice::from_ref(name))),
+                    LockScope::Documents(container, names) => Some((container, names)),
+                    LockScope::Names(..) => None,
                 };
+                if let Some((container, names)) = named {
+                    // Even without a timestamp: such a write may precede one that has been acknowledged elsewhere.
+                    let in_flight = self.in_flight(shard);
+                    self.while_committing(shard, &group, in_flight.wait_documents_decided(container, names, at))
+                        .await?;
+                } else if read != Read::Newest {
+                    self.wait_decided(shard, &group, at).await?;
+                }
                 let confirm = async {
                     group.read_barrier().await.map_err(|error| self.group_error(&group, &error))?;
                     match self.check_serving(shard) {

@@ -2,7 +2,7 @@
 
 use parking_lot::Mutex;
 use phoenixmldb_shard::limits::{CONTAINER_WAIT_MS_MAX, RESERVATION_MS_MAX};
-use phoenixmldb_shard::txn::reservation::{Claim, DocumentId, Reservation, ReservationTable, Taken};
+use phoenixmldb_shard::txn::reservation::{Claim, DocumentId, Mode, Reservation, ReservationTable, Taken};
 use std::sync::OnceLock;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -46,17 +46,20 @@ impl Reservations {
         self.epoch.get_or_init(Instant::now).elapsed().as_millis() as u64
     }
 
-    pub(crate) fn try_acquire(&self, document: &DocumentId, wanted: Reservation) -> Result<(), Taken> {
-        self.table.lock().acquire(document, wanted, self.now_ms())
+    pub(crate) fn try_acquire(&self, document: &DocumentId, wanted: Reservation, mode: Mode) -> Result<(), Taken> {
+        self.table.lock().acquire(document, wanted, mode, self.now_ms())
     }
 
     /// Waits behind the holder and all older claims. Cancel safe.
-    pub(crate) async fn acquire(&self, document: &DocumentId, wanted: Reservation) {
+    pub(crate) async fn acquire(&self, document: &DocumentId, wanted: Reservation, mode: Mode) {
         let mut waiter = None;
         loop {
             let changed = self.changed.notified();
-            let Err(Taken { expires_ms, .. }) = self.try_acquire(document, wanted) else { return };
-            self.table.lock().enqueue(document, wanted.claim);
+            let Err(Taken { expires_ms, .. }) = self.try_acquire(document, wanted, mode) else { return };
+            match mode {
+                Mode::Shared => self.table.lock().enqueue_reader(document, wanted),
+                Mode::Exclusive => self.table.lock().enqueue(document, wanted.claim),
+            }
             waiter.get_or_insert_with(|| Waiter {
                 reservations: self,
                 document: document.clone(),
@@ -114,7 +117,12 @@ impl Reservations {
                 if !self.table.lock().is_wanted(document) {
                     continue;
                 }
-                self.acquire(document, Reservation { claim, hold_ms: RESERVATION_MS_MAX, is_firm: false }).await;
+                self.acquire(
+                    document,
+                    Reservation { claim, hold_ms: RESERVATION_MS_MAX, is_firm: false },
+                    Mode::Exclusive,
+                )
+                .await;
             }
         };
         drop(Box::pin(timeout(Duration::from_millis(RESERVATION_MS_MAX), all)).await);

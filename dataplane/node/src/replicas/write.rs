@@ -20,6 +20,7 @@ use crate::limits::{
 };
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
+use futures::FutureExt;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup};
@@ -28,7 +29,7 @@ use phoenixmldb_shard::entry::Entry;
 use phoenixmldb_shard::erasure::ErasureCommand;
 use phoenixmldb_shard::split::{Import, SplitCommand};
 use phoenixmldb_shard::txn::TxnCommand;
-use phoenixmldb_shard::txn::reservation::ReservationCommand;
+use phoenixmldb_shard::txn::reservation::{Mode, ReservationCommand};
 use phoenixmldb_shard::uploads::UploadCommand;
 use phoenixmldb_shard::{Change, Outcome, Refusal, SessionStamp, ShardCommand, WriteOp, apply, containers};
 use phoenixmldb_store::columns;
@@ -110,7 +111,10 @@ impl Replicas {
             ShardCommand::Transaction(step) => {
                 self.while_leading(leading, Box::pin(self.transaction_step(leading, step, claim))).await
             }
-            ShardCommand::Reservation(ReservationCommand::Reserve { reservation, documents, snapshot }) => {
+            ShardCommand::Reservation(ReservationCommand::Reserve { reservation, documents, shared, snapshot }) => {
+                let shared = shared.into_iter().map(|document| (document, Mode::Shared));
+                let documents =
+                    shared.chain(documents.into_iter().map(|document| (document, Mode::Exclusive))).collect();
                 let outcome = self
                     .while_leading(leading, Box::pin(self.reserve(leading, reservation, documents, snapshot)))
                     .await?;
@@ -118,6 +122,17 @@ impl Replicas {
                     self.in_flight(shard).reservations.release(reservation.claim);
                 }
                 Ok(outcome)
+            }
+            ShardCommand::Reservation(ReservationCommand::Turn { reservation, mut documents }) => {
+                documents.sort();
+                let reservations = &self.in_flight(shard).reservations;
+                let turn = async {
+                    for document in &documents {
+                        reservations.acquire(document, reservation, Mode::Exclusive).await;
+                    }
+                    Ok(Outcome::Done)
+                };
+                self.while_leading(leading, Box::pin(turn)).await
             }
             ShardCommand::Reservation(ReservationCommand::Release(claim)) => {
                 self.in_flight(shard).reservations.release(claim);
@@ -245,19 +260,19 @@ impl Replicas {
         Err(TransportError::Overloaded("the document is being written faster than timestamps can be issued".to_owned()))
     }
 
-    /// Takes an entry through the write queue, and returns its outcome and the latches. `start_ts` is that of the
-    /// transaction which the entry commits.
-    pub(crate) async fn submit(
-        &self,
-        leading: Leading<'_>,
+    /// Queues an entry at once. The future gives its outcome and the latches. `start_ts` is that of the transaction which the entry
+    /// commits.
+    pub(crate) fn submit<'a>(
+        &'a self,
+        leading: Leading<'a>,
         entry: Entry,
         start_ts: Option<Timestamp>,
         guards: Guards,
-    ) -> Result<(Outcome, Vec<Latch>), TransportError> {
+    ) -> impl Future<Output = Result<(Outcome, Vec<Latch>), TransportError>> + use<'a> {
         let Leading { shard, group, token, timestamps } = leading;
         let in_flight = self.in_flight(shard);
         let write = QueuedWrite { group: group.clone(), token, in_flight, entry, start_ts, guards };
-        match self.write_queue.submit(write, timestamps).await {
+        self.write_queue.submit(write, timestamps).map(move |answer| match answer {
             Ok((reply, latches)) => Ok((serving::served_outcome(&reply)?, latches)),
             Err(WriteFailure::Clock(reason)) => Err(self.oracle_error(group, reason)),
             Err(WriteFailure::Group(error)) => Err(self.group_error(group, &error)),
@@ -267,7 +282,7 @@ impl Replicas {
                     "shard {shard} cannot commit the transaction: it began at {start_ts}, which is not before {commit_ts}"
                 )))
             }
-        }
+        })
     }
 
     /// The answer to an earlier attempt of a write. It is committed and final, so it holds even if this replica has been

@@ -9,15 +9,18 @@
 //! Under load, both wait longer: `round_pace.rs`.
 
 use super::in_flight::{InFlight, Latch, Ticket};
+use super::proposals::Link;
 use super::round_pace::{Linger, RoundPace};
 use crate::limits::ROUND_WRITES_MAX;
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup};
+use phoenixmldb_shard::Outcome;
 use phoenixmldb_shard::entry::Entry;
+use phoenixmldb_shard::txn::TxnStatus;
 use phoenixmldb_shard::txn::reservation::Claim;
 use phoenixmldb_types::Timestamp;
 use std::collections::VecDeque;
@@ -29,6 +32,8 @@ use tokio::time::Instant;
 /// What has to be held until a write is decided, even if its caller goes away.
 #[derive(Default)]
 pub(crate) struct Guards {
+    /// It is dropped before the ticket, so that whoever has waited for the write no longer finds its proposals.
+    pub(crate) link: Option<Link>,
     pub(crate) latches: Vec<Latch>,
     pub(crate) ticket: Option<Ticket>,
     /// Its reservations end as soon as the write has its timestamp. The next writer then takes its snapshot while this entry is
@@ -82,7 +87,11 @@ impl WriteQueue {
     }
 
     /// Proposes a write in the next round. Dropping the future does not take it back.
-    pub(crate) async fn submit(self: &Arc<Self>, write: QueuedWrite, timestamps: &Timestamps) -> Answer {
+    pub(crate) fn submit(
+        self: &Arc<Self>,
+        write: QueuedWrite,
+        timestamps: &Timestamps,
+    ) -> impl Future<Output = Answer> + use<> {
         let (reply, answer) = oneshot::channel();
         let is_idle = {
             let mut waiting = self.waiting.lock();
@@ -98,7 +107,7 @@ impl WriteQueue {
             self.runtime.spawn(self.clone().run_rounds(timestamps.clone()));
         }
         let stopped = || WriteFailure::Group(GroupError::Stopped { reason: "the process is stopping".to_owned() });
-        answer.await.unwrap_or_else(|_| Err(stopped()))
+        answer.map(move |answer| answer.unwrap_or_else(|_| Err(stopped())))
     }
 
     async fn run_rounds(self: Arc<Self>, timestamps: Timestamps) {
@@ -142,9 +151,8 @@ async fn run_round(queue: Arc<WriteQueue>, mut writes: Vec<Waiting>, timestamps:
     let begun = Instant::now();
     let mut count = 0;
     for (write, _) in writes.iter_mut().filter(|(write, _)| write.entry.needs_timestamp()) {
-        let ticket = write.in_flight.register(&write.guards.latches);
+        let ticket = write.guards.ticket.get_or_insert_with(|| write.in_flight.register(&write.guards.latches));
         write.start_ts.inspect(|start_ts| ticket.set_transaction(*start_ts));
-        write.guards.ticket = Some(ticket);
         count += 1;
     }
     let mut next = if count == 0 { Ok(Timestamp::ZERO) } else { timestamps.next_range(count).await };
@@ -176,7 +184,7 @@ async fn run_round(queue: Arc<WriteQueue>, mut writes: Vec<Waiting>, timestamps:
 }
 
 async fn propose(write: QueuedWrite, commit_ts: Timestamp) -> Answer {
-    let QueuedWrite { group, token, entry, start_ts, guards, in_flight } = write;
+    let QueuedWrite { group, token, entry, start_ts, mut guards, in_flight } = write;
     if let Some(ticket) = guards.ticket.as_ref().filter(|_| entry.needs_timestamp()) {
         if start_ts.is_some_and(|start_ts| commit_ts <= start_ts) {
             return Err(WriteFailure::BeginsAfter(commit_ts));
@@ -187,7 +195,13 @@ async fn propose(write: QueuedWrite, commit_ts: Timestamp) -> Answer {
         in_flight.reservations.release(claim);
     }
     match group.propose_as(token, entry.into_bytes(commit_ts).into()).await {
-        Ok(reply) => Ok((reply, guards.latches)),
+        Ok(reply) => {
+            if let Some(mut link) = guards.link.take() {
+                link.is_committed =
+                    matches!(Outcome::from_bytes(&reply), Ok(Outcome::Transaction(TxnStatus::Committed { .. })));
+            }
+            Ok((reply, guards.latches))
+        }
         Err(GroupError::Ambiguous) => {
             // The write may still commit. Readers and the next writers wait until it has, or no longer can.
             tokio::spawn(async move {

@@ -5,7 +5,7 @@
 
 use super::wire::invalid;
 use phoenixmldb_access::{Call, EndpointCall};
-use phoenixmldb_coordinator::Coordinator;
+use phoenixmldb_coordinator::{Coordinator, Replay};
 use phoenixmldb_proto::{CONTAINER_ID, PublicError, deadline};
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_DEFAULT;
 use phoenixmldb_types::{Code, Connection, ContainerId};
@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tonic::{Extensions, Request, Status};
 
+#[derive(Clone)]
 pub(super) struct RequestContext {
     /// Does only what the caller may do.
     pub(super) coordinator: Coordinator,
@@ -54,6 +55,10 @@ impl RequestContext {
         let timeout = request.metadata().contains_key("grpc-timeout").then(|| deadline::limit(request));
         let context = Self::new(coordinator, request.extensions(), timeout)?;
         Ok(Self { coordinator: context.coordinator.meaning_container(meant), ..context })
+    }
+
+    pub(super) fn in_replay(&self, replay: &Replay) -> Self {
+        Self { coordinator: self.coordinator.clone().in_replay(replay), ..self.clone() }
     }
 
     pub(super) fn limit(&self) -> Duration {

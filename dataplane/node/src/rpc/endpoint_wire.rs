@@ -1,10 +1,10 @@
-//! Carries the rights, the code and the request of an endpoint to the node where its retry runs.
+//! Carries the rights, the code and the request of an endpoint to the node that runs its update.
 
 use super::wire::invalid;
 use crate::limits::FORWARDED_CODE_BYTES_MAX;
 use phoenixmldb_access::EndpointCall;
-use phoenixmldb_proto::internal::{ForwardedEndpoint, ForwardedInvocation, NamedText};
-use phoenixmldb_xquery::web::{EndpointCode, Invocation, Request};
+use phoenixmldb_proto::internal::{self, ForwardedEndpoint, ForwardedInvocation, NamedText};
+use phoenixmldb_xquery::web::{CodeVersion, EndpointCode, Invocation, Request};
 use std::sync::Arc;
 use tonic::Status;
 
@@ -32,6 +32,11 @@ fn named(name: &str, text: &str) -> NamedText {
 pub(super) fn invocation_to_wire(invocation: &Invocation) -> ForwardedInvocation {
     let Invocation { code, request, .. } = invocation;
     let pairs = |pairs: &[(String, String)]| pairs.iter().map(|(name, text)| named(name, text)).collect();
+    let version = |CodeVersion { container, document, version }: &CodeVersion| internal::CodeVersion {
+        container: container.clone(),
+        document: document.clone(),
+        version: *version,
+    };
     ForwardedInvocation {
         code_digest: code.digest.to_vec().into(),
         modules: code.modules.iter().map(|(namespace, text)| named(namespace, text)).collect(),
@@ -46,16 +51,18 @@ pub(super) fn invocation_to_wire(invocation: &Invocation) -> ForwardedInvocation
         cookies: pairs(&request.cookies),
         origin: request.origin.clone(),
         client_address: request.client_address.clone(),
+        unverified_versions: code.versions.iter().filter(|_| invocation.may_be_outdated).map(version).collect(),
     }
 }
 
-/// Only a retry after a conflict is forwarded, so the first attempt has verified the code.
 pub(super) fn invocation_from_wire(
     wire: ForwardedInvocation,
     media_type_of: MediaTypeOf,
 ) -> Result<Invocation, Status> {
     let pairs = |pairs: Vec<NamedText>| pairs.into_iter().map(|pair| (pair.name, pair.text)).collect();
+    let version = |internal::CodeVersion { container, document, version }| CodeVersion { container, document, version };
     let code = EndpointCode {
+        versions: wire.unverified_versions.into_iter().map(version).collect(),
         digest: wire.code_digest[..].try_into().map_err(|error| invalid("code_digest", error))?,
         modules: wire.modules.into_iter().map(|module| (module.name, module.text.into())).collect(),
         ..EndpointCode::default()
@@ -74,8 +81,8 @@ pub(super) fn invocation_from_wire(
         ..Request::default()
     };
     Ok(Invocation {
+        may_be_outdated: !code.versions.is_empty(),
         code: Arc::new(code),
-        may_be_outdated: false,
         imports_as_caller: wire.imports_as_caller,
         needs_single_json: wire.needs_single_json,
         request,

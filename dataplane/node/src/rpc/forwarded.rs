@@ -7,12 +7,11 @@ use super::context::RequestContext;
 use super::endpoint_wire::{MediaTypeOf, call_from_wire, invocation_from_wire};
 use super::shard::wrong_cluster;
 use super::transaction_id::TransactionId;
-use super::transactions::{ExecuteStream, Recalled, TransactionRpc};
+use super::transactions::{Recalled, TransactionRpc};
 use super::wire::invalid;
 use crate::error::status;
-use crate::limits::EARLY_COMMIT_SUMMARY_BYTES_MAX;
+use futures::StreamExt;
 use futures::stream::BoxStream;
-use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_access::{Call, Caller, EndpointCall, Need, Permissions, need};
 use phoenixmldb_coordinator::Coordinator;
 use phoenixmldb_coordinator::RetryTransfer;
@@ -20,12 +19,11 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::deadline::limit_of;
 use phoenixmldb_proto::internal::forward_service_server::ForwardService;
 use phoenixmldb_proto::internal::{ForwardedError, ForwardedRequest, ForwardedResponse, PingRequest, PingResponse};
-use phoenixmldb_proto::v1::{self, ExecuteResponse, TransactionExecuteRequest, TransactionExecuteResponse};
+use phoenixmldb_proto::v1;
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_types::{Code, ShardId};
 use prost::Message;
 use std::sync::Arc;
-use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 pub(crate) struct ForwardedRpc {
@@ -68,36 +66,17 @@ impl ForwardedRpc {
         Self { cluster_id, local, media_type_of }
     }
 
-    /// Runs a query, and begins the commit if its result is empty. The sender's own call then gets the outcome, like any repeated
-    /// commit. A result with items has to reach the sender first, which may refuse it.
-    async fn execute_last(
-        &self,
-        context: RequestContext,
-        request: TransactionExecuteRequest,
-    ) -> Result<ExecuteStream, Status> {
-        let (coordinator, txn) = (context.coordinator.clone(), self.local.own_transaction(&request.transaction_id)?);
-        let deadline = Instant::now() + context.limit();
-        let mut has_items = false;
-        let commit_at_end = move |response: &TransactionExecuteResponse| {
-            has_items |= !response.items.is_empty();
-            let result = ExecuteResponse { summary: response.summary.clone(), ..ExecuteResponse::default() };
-            if result.summary.is_some() && !has_items && result.encoded_len() <= EARLY_COMMIT_SUMMARY_BYTES_MAX {
-                coordinator.store_with_commit(txn, result.encode_to_vec());
-                let coordinator = coordinator.clone();
-                tokio::spawn(async move {
-                    drop(coordinator.commit(txn, deadline.saturating_duration_since(Instant::now())).await)
-                });
-            }
-        };
-        Ok(self.local.execute(context, request).await?.inspect_ok(commit_at_end).boxed())
-    }
-
     /// The context of the client's request, as if it had passed this node's gate.
-    fn context(&self, forwarded: &ForwardedRequest) -> Result<RequestContext, Status> {
+    fn context(&self, forwarded: &mut ForwardedRequest) -> Result<RequestContext, Status> {
         let coordinator = Coordinator::for_call(&self.local.coordinator, &self.admit(forwarded)?);
         let timeout = (!forwarded.timeout.is_empty()).then(|| limit_of(&forwarded.timeout));
         let client = forwarded.client_address.parse().ok();
-        Ok(RequestContext { coordinator, timeout, client, endpoint: None, invocation: None })
+        let mut context = RequestContext { coordinator, timeout, client, endpoint: None, invocation: None };
+        if let Some((endpoint, invocation)) = forwarded.endpoint.take().zip(forwarded.invocation.take()) {
+            context.endpoint = Some(Arc::new(call_from_wire(endpoint)));
+            context.invocation = Some(Arc::new(invocation_from_wire(invocation, self.media_type_of)?));
+        }
+        Ok(context)
     }
 
     /// The client's call, with the rights that its user has on this node. Error: the request is for another cluster.
@@ -139,8 +118,9 @@ impl ForwardService for ForwardedRpc {
     type ExecuteStream = BoxStream<'static, Result<ForwardedResponse, Status>>;
 
     async fn call(&self, request: Request<ForwardedRequest>) -> Result<Response<ForwardedResponse>, Status> {
-        let forwarded = request.get_ref();
-        let context = &self.context(forwarded)?;
+        let mut forwarded = request.into_inner();
+        let context = &self.context(&mut forwarded)?;
+        let forwarded = &forwarded;
         let (local, call) = (&self.local, context.coordinator.call());
         Ok(Response::new(match forwarded.method.as_str() {
             "BeginTransaction" => {
@@ -153,10 +133,21 @@ impl ForwardService for ForwardedRpc {
                 }
                 pack_recalled(Box::pin(local.begin(context, begin, None)).await, call)
             }
-            "TransactionGet" => pack(Box::pin(local.get(context, decode(forwarded)?)).await, call),
-            "TransactionPut" => pack(Box::pin(local.put(context, decode(forwarded)?)).await, call),
-            "TransactionSetMetadata" => pack(Box::pin(local.set_metadata(context, decode(forwarded)?)).await, call),
-            "TransactionDelete" => pack(Box::pin(local.delete(context, decode(forwarded)?)).await, call),
+            "TransactionGet" => {
+                pack(Box::pin(local.call(context, decode::<v1::TransactionGetRequest>(forwarded)?)).await, call)
+            }
+            "TransactionPut" => {
+                pack(Box::pin(local.call(context, decode::<v1::TransactionPutRequest>(forwarded)?)).await, call)
+            }
+            "TransactionSetMetadata" => {
+                pack(Box::pin(local.call(context, decode::<v1::TransactionSetMetadataRequest>(forwarded)?)).await, call)
+            }
+            "TransactionDelete" => {
+                pack(Box::pin(local.call(context, decode::<v1::TransactionDeleteRequest>(forwarded)?)).await, call)
+            }
+            "TransactionExecute" if let Some(update) = forwarded.update.clone() => {
+                pack(Box::pin(local.run_forwarded(context.clone(), decode(forwarded)?, update)).await, call)
+            }
             "CommitTransaction" => {
                 let v1::CommitTransactionRequest { transaction_id } = decode(forwarded)?;
                 let result = forwarded.commit_result.clone().map(Vec::from);
@@ -173,17 +164,9 @@ impl ForwardService for ForwardedRpc {
 
     async fn execute(&self, request: Request<ForwardedRequest>) -> Result<Response<Self::ExecuteStream>, Status> {
         let mut forwarded = ForwardedRequest { method: "TransactionExecute".to_owned(), ..request.into_inner() };
-        let mut context = self.context(&forwarded)?;
-        if let Some((endpoint, invocation)) = forwarded.endpoint.take().zip(forwarded.invocation.take()) {
-            context.endpoint = Some(Arc::new(call_from_wire(endpoint)));
-            context.invocation = Some(Arc::new(invocation_from_wire(invocation, self.media_type_of)?));
-        }
-        let (request, call) = (decode(&forwarded)?, context.coordinator.call().clone());
-        let executed = if forwarded.is_last_statement {
-            Box::pin(self.execute_last(context, request)).await
-        } else {
-            self.local.execute(context, request).await
-        };
+        let context = self.context(&mut forwarded)?;
+        let call = context.coordinator.call().clone();
+        let executed = self.local.query(context, decode(&forwarded)?).await;
         let (started, responses) = match executed {
             Ok(responses) => (Ok(()), responses),
             Err(error) => (Err(error), futures::stream::empty().boxed()),

@@ -10,12 +10,14 @@
 //! | all others | `NOT_LEADER` with that node's address, which the client may be able to reach |
 
 use super::context::RequestContext;
-use super::endpoint_wire::{self, call_to_wire, invocation_to_wire};
+use super::endpoint_wire::{call_to_wire, invocation_to_wire};
+use super::homes::Homes;
 use super::transaction_id::TransactionId;
 use super::transactions::{ExecuteStream, Recalled, TransactionRpc};
 use crate::error::status;
 use crate::metrics::counters::Method;
 use crate::transport::{ForwardFailure, Forwarder};
+use bytes::Bytes;
 use futures::{StreamExt, TryFutureExt};
 use phoenixmldb_access::Call;
 use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
@@ -33,7 +35,9 @@ use phoenixmldb_proto::v1::{
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{Code, Feature, MapNode, TxnHandle};
 use prost::Message;
+use std::sync::atomic::{AtomicU64, Ordering};
 use tonic::{Request, Response, Status};
+use xxhash_rust::xxh3::xxh3_128;
 
 type Answer<T> = Result<Response<T>, Status>;
 
@@ -43,7 +47,7 @@ pub(super) struct TransactionMethod {
     name: &'static str,
     /// The gate admits and audits a call by its gRPC path.
     pub(super) path: &'static str,
-    counted_as: Method,
+    pub(super) counted_as: Method,
 }
 
 macro_rules! methods {
@@ -70,16 +74,10 @@ methods! {
 }
 
 pub(crate) struct ForwardingRpc {
-    local: TransactionRpc,
-    forwarder: Forwarder,
-}
-
-/// Which call follows a query.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum AfterQuery {
-    Anything,
-    /// A coordinator on another node need not wait for it. If either call fails, the transaction may therefore have committed.
-    Commit,
+    pub(super) local: TransactionRpc,
+    pub(super) forwarder: Forwarder,
+    pub(super) homes: Homes,
+    sessions: AtomicU64,
 }
 
 /// A transaction that another member of the cluster coordinates.
@@ -88,7 +86,11 @@ struct Remote {
     node: MapNode,
 }
 
-fn envelope(context: &RequestContext, method: TransactionMethod, request: &impl Message) -> ForwardedRequest {
+pub(super) fn envelope(
+    context: &RequestContext,
+    method: TransactionMethod,
+    request: &impl Message,
+) -> ForwardedRequest {
     ForwardedRequest {
         method: method.name.to_owned(),
         request: request.encode_to_vec().into(),
@@ -101,7 +103,7 @@ fn envelope(context: &RequestContext, method: TransactionMethod, request: &impl 
 }
 
 /// The coordinator's response or error.
-fn unpack<T: Message + Default>(response: ForwardedResponse, call: &Call) -> Result<T, Status> {
+pub(super) fn unpack<T: Message + Default>(response: ForwardedResponse, call: &Call) -> Result<T, Status> {
     response.audited_names.iter().for_each(|name| call.note(name));
     if let Some(error) = response.error {
         return Err(Status::with_details(error.code.into(), error.message, error.details));
@@ -119,9 +121,9 @@ fn aborted(remote: &Remote) -> Status {
 /// Defines the calls for one document. A row names the field that has the document's content, if there is one.
 macro_rules! document_calls {
     ($($name:ident, $method:ident: $request:ty => $response:ty $(, $content:ident)?;)+) => {$(
-        pub(super) async fn $name(&self, context: RequestContext, request: $request) -> Result<$response, Status> {
+        async fn $name(&self, context: RequestContext, request: $request) -> Result<$response, Status> {
             let Some(remote) = self.remote(&request.transaction_id) else {
-                return self.local.$name(&context, request).await;
+                return self.local.call(&context, request).await;
             };
             // The content, and its replicas in the envelope and in the send buffer.
             $(let _reservation = self.local.counters.reserve_put_memory(3 * request.$content.len() as u64)?;)?
@@ -133,7 +135,14 @@ macro_rules! document_calls {
 
 impl ForwardingRpc {
     pub(crate) fn new(local: TransactionRpc, forwarder: Forwarder) -> Self {
-        Self { local, forwarder }
+        Self { local, forwarder, homes: Homes::default(), sessions: AtomicU64::new(0) }
+    }
+
+    /// The session of a write ID that this node gives to a request.
+    pub(super) fn new_session(&self) -> Bytes {
+        let number = self.sessions.fetch_add(1, Ordering::Relaxed);
+        let name = format!("{} {} {number}", self.forwarder.own, self.local.clock.wall_ms());
+        xxh3_128(name.as_bytes()).to_be_bytes().to_vec().into()
     }
 
     pub(super) fn coordinator(&self) -> &Coordinator {
@@ -166,8 +175,7 @@ impl ForwardingRpc {
 
     /// The leader to which a retry moves from this node, with what it has to know.
     fn transfer(context: &RequestContext, request: &BeginTransactionRequest) -> Option<(Remote, RetryTransfer)> {
-        let may_move = context.invocation.as_deref().is_none_or(endpoint_wire::may_forward);
-        if !request.at_leader || request.retry_of.is_empty() || !may_move {
+        if !request.at_leader || request.retry_of.is_empty() {
             return None;
         }
         let handle = TransactionId::parse(&request.retry_of).ok()?.handle;
@@ -176,11 +184,10 @@ impl ForwardingRpc {
         Some((Remote { handle, node }, transfer))
     }
 
-    pub(super) async fn begin(
+    async fn begin(
         &self,
         context: RequestContext,
         mut request: BeginTransactionRequest,
-        only_document: Option<(&str, &str)>,
     ) -> Recalled<BeginTransactionResponse> {
         // A node of release 0.6.0 would default to snapshot isolation.
         if request.isolation == i32::from(Isolation::Unspecified) {
@@ -197,7 +204,7 @@ impl ForwardingRpc {
         {
             return Ok(begun);
         }
-        self.local.begin(&context, request, only_document).await
+        self.local.begin(&context, request, None).await
     }
 
     document_calls! {
@@ -207,14 +214,13 @@ impl ForwardingRpc {
         delete, DELETE: TransactionDeleteRequest => TransactionDeleteResponse;
     }
 
-    pub(super) async fn execute(
+    async fn execute(
         &self,
         context: RequestContext,
         request: TransactionExecuteRequest,
-        after: AfterQuery,
     ) -> Result<ExecuteStream, Status> {
         let Some(remote) = self.remote(&request.transaction_id) else {
-            return self.local.execute(context, request).await;
+            return self.local.query(context, request).await;
         };
         if request.read_only && self.coordinator().require(Feature::ReadOnlyStatements).is_err() {
             Box::pin(self.local.reject_update(&context, request.clone())).await?;
@@ -230,9 +236,8 @@ impl ForwardingRpc {
             }
             ForwardFailure::Lost(_) | ForwardFailure::Unreachable => redirect.clone(),
         };
-        let is_last_statement = after == AfterQuery::Commit;
         let invocation = context.invocation.as_deref().map(invocation_to_wire);
-        let envelope = ForwardedRequest { is_last_statement, invocation, ..envelope(&context, EXECUTE, &request) };
+        let envelope = ForwardedRequest { invocation, ..envelope(&context, EXECUTE, &request) };
         let mut responses = self.forwarder.execute(&remote.node, envelope).await.map_err(&failed)?;
         // The first message says whether the query has started, so that a rejection is not reported in the stream.
         let started = responses.next().await.unwrap_or_else(|| Err(ForwardFailure::Lost("no response".to_owned())));
@@ -240,17 +245,12 @@ impl ForwardingRpc {
         Ok(responses.map(move |response| unpack(response.map_err(&failed)?, &call)).boxed())
     }
 
-    pub(super) async fn commit(
-        &self,
-        context: RequestContext,
-        transaction_id: String,
-        result: Option<Vec<u8>>,
-    ) -> Recalled<CommitTransactionResponse> {
+    async fn commit(&self, context: RequestContext, transaction_id: String) -> Recalled<CommitTransactionResponse> {
         let Some(remote) = self.remote(&transaction_id) else {
-            return self.local.commit(&context, &transaction_id, result).await;
+            return self.local.commit(&context, &transaction_id, None).await;
         };
         let request = CommitTransactionRequest { transaction_id };
-        let commit = ForwardedRequest { commit_result: result.map(Into::into), ..envelope(&context, COMMIT, &request) };
+        let commit = envelope(&context, COMMIT, &request);
         let unsettled = match self.forward(&context, &remote, commit).await {
             Ok(answer) => return answer,
             Err(_) if planted::on(Bug::ForwardedCommitUnsettled) => return Err(aborted(&remote)),
@@ -271,13 +271,13 @@ impl ForwardingRpc {
         }
     }
 
-    pub(super) async fn rollback(&self, context: RequestContext, id: String) -> Recalled<RollbackTransactionResponse> {
+    async fn rollback(&self, context: RequestContext, id: String) -> Recalled<RollbackTransactionResponse> {
         let Some(remote) = self.remote(&id) else { return self.local.rollback(&context, &id).await };
         let rollback = envelope(&context, ROLLBACK, &RollbackTransactionRequest { transaction_id: id });
         self.forward(&context, &remote, rollback).await.map_err(|_| self.redirect(&remote))?
     }
 
-    pub(super) async fn show(
+    async fn show(
         &self,
         context: RequestContext,
         request: GetTransactionRequest,
@@ -290,11 +290,6 @@ impl ForwardingRpc {
         self.local.show(&context, request).await
     }
 
-    /// Counts a call and its time. That of a query ends when its stream starts, because the rest depends on the reader.
-    pub(super) async fn count<T>(&self, method: TransactionMethod, work: Pending<'_, Result<T, Status>>) -> Answer<T> {
-        self.local.counters.observe(method.counted_as, work.map_ok(Response::new)).await
-    }
-
     /// Serves a call on the client port.
     async fn serve<T: Send, U, F: Future<Output = Result<U, Status>> + Send>(
         &self,
@@ -303,7 +298,9 @@ impl ForwardingRpc {
         work: impl FnOnce(RequestContext, T) -> F + Send,
     ) -> Answer<U> {
         let context = RequestContext::of(self.coordinator(), &request);
-        self.count(method, Box::pin(async { work(context?, request.into_inner()).await })).await
+        // The time of a query ends when its stream starts, because the rest depends on the reader.
+        let work: Pending<'_, _> = Box::pin(async { work(context?, request.into_inner()).await.map(Response::new) });
+        self.local.counters.observe(method.counted_as, work).await
     }
 }
 
@@ -312,7 +309,7 @@ impl TransactionService for ForwardingRpc {
     type TransactionExecuteStream = ExecuteStream;
 
     async fn begin_transaction(&self, request: Request<BeginTransactionRequest>) -> Answer<BeginTransactionResponse> {
-        self.serve(BEGIN, request, |context, begin| self.begin(context, begin, None).map_ok(|it| it.0)).await
+        self.serve(BEGIN, request, |context, begin| self.begin(context, begin).map_ok(|it| it.0)).await
     }
 
     async fn transaction_get(&self, request: Request<TransactionGetRequest>) -> Answer<TransactionGetResponse> {
@@ -338,7 +335,7 @@ impl TransactionService for ForwardingRpc {
     }
 
     async fn transaction_execute(&self, request: Request<TransactionExecuteRequest>) -> Answer<ExecuteStream> {
-        self.serve(EXECUTE, request, |context, query| self.execute(context, query, AfterQuery::Anything)).await
+        self.serve(EXECUTE, request, |context, query| self.execute(context, query)).await
     }
 
     async fn commit_transaction(
@@ -346,7 +343,7 @@ impl TransactionService for ForwardingRpc {
         request: Request<CommitTransactionRequest>,
     ) -> Answer<CommitTransactionResponse> {
         let request = request.map(|commit| commit.transaction_id);
-        self.serve(COMMIT, request, |context, id| self.commit(context, id, None).map_ok(|it| it.0)).await
+        self.serve(COMMIT, request, |context, id| self.commit(context, id).map_ok(|it| it.0)).await
     }
 
     async fn rollback_transaction(

@@ -216,6 +216,7 @@ fn summary_to_wire(summary: Summary, now_ms: u64) -> QuerySummary {
         missing_shards: summary.missing.iter().map(|shard| shard.0).collect(),
         truncated: summary.truncated,
         documents_changed: summary.documents_changed,
+        home: summary.home,
         warnings: violations::to_wire(summary.warnings),
         hints: summary.hints.into_iter().map(hint_to_wire).collect(),
         elapsed_us: summary.elapsed_us,

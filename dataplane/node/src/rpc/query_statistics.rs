@@ -40,6 +40,8 @@ fn shape_to_wire((id, ShapeTotals { endpoint, shape, costs, advice, idle_ms }): 
         conflicts: costs.conflicts,
         errors: costs.errors,
         overloaded: costs.overloaded,
+        commits: costs.commits,
+        committed_shards: costs.committed_shards,
         idle_ms,
     }
 }

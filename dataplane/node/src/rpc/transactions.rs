@@ -49,7 +49,7 @@ pub(super) type ExecuteStream = BoxStream<'static, Result<TransactionExecuteResp
 pub struct TransactionRpc {
     pub(super) coordinator: QueryCoordinator,
     limits: QueryLimits,
-    clock: Arc<dyn Clock>,
+    pub(super) clock: Arc<dyn Clock>,
     pub(super) counters: Arc<NodeCounters>,
 }
 
@@ -63,6 +63,7 @@ fn commit_to_wire(commit: &Committed, replayed: bool) -> CommitTransactionRespon
         documents: commit.documents,
         shards: commit.shards.len() as u32,
         replayed,
+        home: None,
     }
 }
 
@@ -167,9 +168,10 @@ impl TransactionRpc {
                     .handle,
             ),
         };
+        let home = request.write_id.as_ref().and_then(|id| id.home);
         let begun = match session_stamp(request.write_id)? {
             Some(stamp) => {
-                let identity = RequestIdentity { stamp, digest: &request.request_digest, only_document };
+                let identity = RequestIdentity { stamp, digest: &request.request_digest, only_document, home };
                 coordinator.begin_once(begin, retry, identity, limit).await
             }
             None => coordinator.begin_attempt(begin, retry, limit).await.map(Begun::Open),
@@ -338,7 +340,11 @@ impl TransactionRpc {
             coordinator.store_with_commit(txn, result);
         }
         let CommitAnswer { commit, is_replayed } = coordinator.commit_or_replay(txn, limit).await.map_err(status)?;
-        Ok((commit_to_wire(&commit, is_replayed), is_replayed.then(|| result_of(&commit))))
+        let home = coordinator.home_of_commit(txn).filter(|_| !is_replayed).map(|home| home.hash);
+        Ok((
+            CommitTransactionResponse { home, ..commit_to_wire(&commit, is_replayed) },
+            is_replayed.then(|| result_of(&commit)),
+        ))
     }
 
     pub(super) async fn rollback(&self, context: &RequestContext, id: &str) -> Recalled<RollbackTransactionResponse> {

@@ -1,17 +1,18 @@
 //! Grants reservations, and turns away the commits that cannot win before they reach the log.
 
-use super::locks::{LockScope, pause_after};
+use super::locks::LockScope;
 use crate::error::failed;
 use crate::limits::PREPARED_WAIT_MS_MAX;
 use crate::replicas::{Leading, Replicas, serving};
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::blocking;
 use phoenixmldb_shard::limits::LARGE_STEP_DOCUMENTS_MIN;
-use phoenixmldb_shard::txn::reservation::{Claim, DocumentId, Reservation, whole_container};
+use phoenixmldb_shard::txn::reservation::{Claim, DocumentId, Mode, Reservation, whole_container};
 use phoenixmldb_shard::txn::{TxnStatus, record, validation};
 use phoenixmldb_shard::{Outcome, Refusal};
 use phoenixmldb_store::Snapshot;
 use phoenixmldb_types::{ShardId, Timestamp, TxnId};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -49,21 +50,20 @@ impl Replicas {
         &self,
         leading: Leading<'_>,
         wanted: Reservation,
-        mut documents: Vec<DocumentId>,
+        modes: BTreeMap<DocumentId, Mode>,
         snapshot: Option<Timestamp>,
     ) -> Result<Outcome, TransportError> {
         let Leading { shard, group, timestamps, .. } = leading;
         let in_flight = self.in_flight(shard);
-        documents.sort();
-        documents.dedup();
         let Some(start_ts) = snapshot else {
-            return self.wait_in_line(shard, wanted, &documents).await.map(|()| Outcome::Done);
+            return self.wait_in_line(shard, wanted, &modes).await.map(|()| Outcome::Done);
         };
-        for document in &documents {
-            if let Err(taken) = in_flight.reservations.try_acquire(document, wanted) {
+        for (document, mode) in &modes {
+            if let Err(taken) = in_flight.reservations.try_acquire(document, wanted, *mode) {
                 return Ok(Outcome::Refused(reserved_by(shard, document, taken.by)));
             }
         }
+        let documents = Vec::from_iter(modes.into_keys());
         drop(in_flight.latch_all(&documents).await);
         let refusal = match self.resolve_locks_for_writer(shard, group, &documents, None, timestamps).await? {
             None => self.certain_conflict(shard, TxnId { anchor: shard, start_ts }, &documents)?,
@@ -76,24 +76,21 @@ impl Replicas {
         &self,
         shard: ShardId,
         wanted: Reservation,
-        documents: &[DocumentId],
+        modes: &BTreeMap<DocumentId, Mode>,
     ) -> Result<(), TransportError> {
         let in_flight = self.in_flight(shard);
-        for document in documents {
-            in_flight.reservations.acquire(document, wanted).await;
+        for (document, mode) in modes {
+            in_flight.reservations.acquire(document, wanted, *mode).await;
         }
-        let begun = Instant::now();
-        for document @ (container, name) in documents {
+        let deadline = Instant::now() + Duration::from_millis(PREPARED_WAIT_MS_MAX);
+        for document @ (container, name) in modes.keys() {
             if *document == whole_container(container.base()) {
                 in_flight.wait_container_timestamped(container.base()).await;
                 continue;
             }
             in_flight.wait_timestamped(document).await;
-            while begun.elapsed() < Duration::from_millis(PREPARED_WAIT_MS_MAX)
-                && !self.locks_in(shard, LockScope::Document(*container, name))?.is_empty()
-            {
-                pause_after(begun.elapsed()).await;
-            }
+            let is_locked = || Ok(!self.locks_in(shard, LockScope::Document(*container, name))?.is_empty());
+            self.wait_resolved(shard, deadline, is_locked).await?;
         }
         Ok(())
     }

@@ -64,7 +64,7 @@ impl Replicas {
                 TxnStatus::Aborted | TxnStatus::Pending { .. } => Outcome::Refused(Refusal::Ended),
             });
         };
-        let guards = Guards { latches, ticket: Some(ticket), claim };
+        let guards = Guards { link: None, latches, ticket: Some(ticket), claim };
         reach("proposing", verb).await;
         let submitted = self.submit(leading, entry, Some(txn.start_ts), guards).await;
         reach("applied", verb).await;

@@ -12,7 +12,8 @@
 
 use crate::error::failed;
 use crate::limits::{
-    DECISION_WAIT_MS_MAX, LOCK_WAIT_MS, LOCKS_RESOLVED_AT_ONCE_MAX, PATIENCE_DOUBLINGS_MAX, PREPARED_WAIT_MS_MAX,
+    DECISION_WAIT_MS_MAX, LOCK_POLL_MS, LOCK_WAIT_MS, LOCKS_RESOLVED_AT_ONCE_MAX, PATIENCE_DOUBLINGS_MAX,
+    PREPARED_WAIT_MS_MAX,
 };
 use crate::replicas::Replicas;
 use crate::timestamps::Timestamps;
@@ -23,7 +24,7 @@ use phoenixmldb_raft::RaftGroup;
 use phoenixmldb_shard::limits::{COMMIT_PHASE_MS, LARGE_STEP_DOCUMENTS_MIN};
 use phoenixmldb_shard::txn::lock::Locked;
 use phoenixmldb_shard::txn::recovery::{LockAction, Requester, action_on_lock};
-use phoenixmldb_shard::txn::{Lock, NameRange, Promise, TxnCommand, TxnStatus, lock};
+use phoenixmldb_shard::txn::{Lock, NameRange, Promise, TxnCommand, TxnStatus, lock, participant};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::keyspace;
 use phoenixmldb_types::planted::{self, Bug};
@@ -62,12 +63,34 @@ where
     ask(limit).await
 }
 
-/// The pause between two looks at an undecided transaction. Most are decided within a few milliseconds.
-pub(super) async fn pause_after(waited: Duration) {
-    tokio::time::sleep((waited / 4).max(Duration::from_millis(1))).await;
-}
-
 impl Replicas {
+    /// Waits until a resolution has made `is_locked` false, or until the deadline. Returns whether the locks are gone.
+    pub(super) async fn wait_resolved(
+        &self,
+        shard: ShardId,
+        deadline: Instant,
+        is_locked: impl Fn() -> Result<bool, TransportError>,
+    ) -> Result<bool, TransportError> {
+        let in_flight = self.in_flight(shard);
+        loop {
+            let resolved = in_flight.resolved.notified();
+            if !is_locked()? {
+                return Ok(true);
+            }
+            if Instant::now() >= deadline {
+                return Ok(false);
+            }
+            // Nobody announces a resolution whose request was canceled, or that an earlier leader has proposed.
+            let look_again = Instant::now() + Duration::from_millis(LOCK_POLL_MS);
+            drop(tokio::time::timeout_at(deadline.min(look_again), resolved).await);
+        }
+    }
+
+    /// Whether the transaction has resolved its locks on this shard.
+    fn has_resolved(&self, shard: ShardId, txn: TxnId) -> Result<bool, TransportError> {
+        participant::has_finished(&*self.kv().latest(), shard, txn).map_err(|error| failed(&error))
+    }
+
     pub(crate) fn locks_in(&self, shard: ShardId, scope: LockScope<'_>) -> Result<Vec<Locked>, TransportError> {
         let view = self.kv().latest();
         let on = |container, name: &DocumentName| {
@@ -209,7 +232,10 @@ impl Replicas {
                         .await
                         .map_err(|error| TransportError::Clock(error.to_string()))?;
                     requester = Requester::ReaderAt(now);
-                    status = self.await_decision(txn, DECISION_WAIT_MS_MAX).await?;
+                    let Some(decided) = self.await_decision(shard, txn, DECISION_WAIT_MS_MAX).await? else {
+                        return Ok(true);
+                    };
+                    status = decided;
                     patience_ms = 0;
                     continue;
                 }
@@ -218,7 +244,9 @@ impl Replicas {
                 }
                 LockAction::Conflict => return Ok(false),
                 LockAction::Push(_) if patience_ms > 0 => {
-                    status = self.await_decision(txn, std::mem::take(&mut patience_ms)).await?;
+                    let wait_ms = std::mem::take(&mut patience_ms);
+                    let Some(decided) = self.await_decision(shard, txn, wait_ms).await? else { return Ok(true) };
+                    status = decided;
                     continue;
                 }
                 LockAction::Push(min_commit_ts) => TxnCommand::Push { txn, min_commit_ts },
@@ -243,19 +271,28 @@ impl Replicas {
         }
     }
 
-    /// The status of a transaction once it is decided, or after `wait_ms`. Pushing it at once would be
+    /// The status of a transaction once it is decided, or after `wait_ms`; `None` if its locks here are gone. Pushing it at once would be
     /// correct too, but a stream of readers could then keep it from ever committing.
-    async fn await_decision(&self, txn: TxnId, wait_ms: u64) -> Result<TxnStatus, TransportError> {
+    async fn await_decision(
+        &self,
+        shard: ShardId,
+        txn: TxnId,
+        wait_ms: u64,
+    ) -> Result<Option<TxnStatus>, TransportError> {
         let coordinator = self.coordinator()?;
         let begun = Instant::now();
+        let deadline = begun + Duration::from_millis(wait_ms);
         loop {
+            // The record is needed only if the coordinator is slow to resolve, or has failed.
+            let ask_at = Instant::now() + (begun.elapsed() / 4).max(Duration::from_millis(LOCK_POLL_MS));
+            if self.wait_resolved(shard, deadline.min(ask_at), || Ok(!self.has_resolved(shard, txn)?)).await? {
+                return Ok(None);
+            }
             let asked = patiently(|limit| coordinator.transaction_status(txn, limit)).await;
             let status = asked.map_err(|error| record_unreachable(txn, &error))?;
-            let waited = begun.elapsed();
-            if !matches!(status, TxnStatus::Pending { .. }) || waited >= Duration::from_millis(wait_ms) {
-                return Ok(status);
+            if !matches!(status, TxnStatus::Pending { .. }) || Instant::now() >= deadline {
+                return Ok(Some(status));
             }
-            pause_after(waited).await;
         }
     }
 
@@ -268,11 +305,16 @@ impl Replicas {
         txn: TxnId,
         commit_ts: Option<Timestamp>,
     ) -> Result<bool, TransportError> {
+        if self.has_resolved(shard, txn)? {
+            return Ok(true);
+        }
         let step = TxnCommand::Resolve { txn, commit_ts, last: false };
         self.check_step(shard, &step)?;
         let step = ShardCommand::Transaction(step);
         let Some(token) = group.leadership() else { return Err(TransportError::NotLeader { leader: None }) };
-        match self.propose(group, token, &step).await? {
+        let outcome = self.propose(group, token, &step).await?;
+        self.in_flight(shard).resolved.notify_waiters();
+        match outcome {
             Outcome::Transaction(_) => Ok(true),
             Outcome::Refused(Refusal::Locked { holder, .. }) if holder.start_ts == txn.start_ts => Ok(false),
             other => Err(failed(&format!("unexpected response while resolving {txn} on shard {shard}: {other:?}"))),

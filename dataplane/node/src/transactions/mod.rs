@@ -1,5 +1,6 @@
 //! Transactions on the shards led here.
 
+mod chain;
 mod contention;
 pub(crate) mod held;
 pub(crate) mod locks;

@@ -5,6 +5,7 @@
 //! | prepare | yes | no | the commit timestamp is taken after the step is applied, above all readers that came before |
 //! | commit on this shard alone | yes | yes | as for a single write; Serializable also waits for smaller timestamps |
 //! | commit last, on the anchor | yes | yes | as for a single write; lookups of the record wait for it |
+//! | chained commit | with other such commits | yes | `chain.rs` |
 //! | decide, abort, push, resolve | no | no | each is a compare-and-set, evaluated when it is applied |
 
 use super::contention::{is_new, reserved_by};
@@ -24,7 +25,7 @@ use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 
 /// The documents of a step, in the order in which they are latched.
-fn documents(intents: &[Intent]) -> Vec<(ContainerId, DocumentName)> {
+pub(super) fn documents(intents: &[Intent]) -> Vec<(ContainerId, DocumentName)> {
     let mut documents: Vec<_> = intents.iter().map(|intent| (intent.container, intent.name.clone())).collect();
     documents.sort();
     documents.dedup();
@@ -39,6 +40,9 @@ impl Replicas {
         mut step: TxnCommand,
         claim: Option<Claim>,
     ) -> Result<Outcome, TransportError> {
+        if step.is_chained() {
+            return Box::pin(self.commit_chained(leading, step, claim)).await;
+        }
         let Leading { shard, group, timestamps, .. } = leading;
         let in_flight = self.in_flight(shard);
         let mut guards = match self.admit_step(leading, &step, claim).await? {
@@ -80,13 +84,16 @@ impl Replicas {
         self.check_step(shard, &step)?;
         let is_final = matches!(step, TxnCommand::CommitOnePhase { .. } | TxnCommand::CommitLast { .. });
         guards.claim = claim.filter(|_| is_final);
-        let verb = step.verb();
+        let (verb, resolves) = (step.verb(), matches!(step, TxnCommand::Resolve { .. }));
         let start_ts = step.txn().map(|txn| txn.start_ts);
         let command = ShardCommand::Transaction(step);
         let entry = if guards.ticket.is_some() { Entry::new(&command) } else { Entry::without_timestamp(&command) };
         drop(command);
         reach("proposing", verb).await;
         let submitted = self.submit(leading, entry, start_ts, guards).await;
+        if resolves {
+            in_flight.resolved.notify_waiters();
+        }
         reach("applied", verb).await;
         Ok(submitted?.0)
     }

@@ -1,6 +1,6 @@
 //! Checks that what a serializable transaction has read on the shards led here is unchanged at its commit timestamp.
 
-use super::locks::{LockScope, pause_after};
+use super::locks::LockScope;
 use crate::error::failed;
 use crate::limits::DECISION_WAIT_MS_MAX;
 use crate::replicas::Replicas;
@@ -143,19 +143,16 @@ impl Replicas {
         request: RefreshRequest<'_>,
         timestamps: &Timestamps,
     ) -> Result<Option<Refusal>, TransportError> {
-        let begun = Instant::now();
-        let has_time = || begun.elapsed() < Duration::from_millis(DECISION_WAIT_MS_MAX);
+        let deadline = Instant::now() + Duration::from_millis(DECISION_WAIT_MS_MAX);
         loop {
             match self.validate_reads(shard, request, timestamps).await? {
                 // Two commits may each have locked what the other has read. The older one waits, so that only one fails.
                 Some(Refusal::Locked { holder, container, name })
-                    if holder.start_ts > request.txn.start_ts && !request.is_held && has_time() =>
+                    if holder.start_ts > request.txn.start_ts && !request.is_held && Instant::now() < deadline =>
                 {
-                    pause_after(begun.elapsed()).await;
                     let is_held = |locks: Vec<Locked>| locks.iter().any(|(.., lock)| lock.txn == holder);
-                    while has_time() && is_held(self.locks_in(shard, LockScope::Document(container, &name))?) {
-                        pause_after(begun.elapsed()).await;
-                    }
+                    let is_locked = || Ok(is_held(self.locks_in(shard, LockScope::Document(container, &name))?));
+                    self.wait_resolved(shard, deadline, is_locked).await?;
                 }
                 refusal => return Ok(refusal),
             }

@@ -151,7 +151,8 @@ structs! {
     PathCost = PathCost { path, documents }
     QueryTotals = QueryTotalsResponse { shapes, conflicts: contended_documents, evicted_shapes }
     QueryCosts = ShapeTotalsInfo {
-        calls, total_time_us, max_time_us, documents_read, shards_visited, peak_memory_bytes, conflicts, errors, overloaded
+        calls, total_time_us, max_time_us, documents_read, shards_visited, peak_memory_bytes, conflicts, errors, overloaded,
+        commits, committed_shards
     }
 }
 

@@ -36,8 +36,8 @@ use phoenixmldb_proto::internal::{
 use phoenixmldb_protocol::calls::{Request, Response};
 use phoenixmldb_protocol::shard_transport::{Prober, ShardTransport};
 use phoenixmldb_protocol::transport::{
-    ContentWanted, DocumentStream, FragmentRequest, FragmentStart, FragmentStream, LostContact, PageRequest, Read,
-    ReadRequest, RefreshRequest, Served, ShardPage, Stored, TransportError, Validation,
+    ContentWanted, DocumentStream, FragmentRequest, FragmentStart, FragmentStream, LostContact, PageRequest, Proposed,
+    Read, ReadRequest, RefreshRequest, Served, ShardPage, Stored, TransportError, Validation,
 };
 use phoenixmldb_shard::txn::ReadSet;
 use phoenixmldb_shard::{Outcome, ShardCommand};
@@ -409,8 +409,8 @@ impl ShardTransport for NodeTransport {
         self.replicas.distorted_below().await
     }
 
-    fn spare_timestamp(&self, since: tokio::time::Instant) -> Option<Timestamp> {
-        self.replicas.grant_at_once().or_else(|| self.timestamps.take_spare(since))
+    fn proposed(&self, shard: ShardId, container: ContainerId, name: &DocumentName) -> Option<Proposed> {
+        self.replicas.proposed(shard, &(container, name.clone()))
     }
 
     async fn timestamp(&self, limit: Duration) -> Result<Timestamp, String> {

@@ -12,8 +12,8 @@
 use super::fragment_wire::{part_from_wire, part_to_wire};
 use super::wire::{error_from_wire, error_to_wire, failure_from_wire, failure_to_wire};
 use crate::limits::{PART_OVERHEAD_BYTES, SHARD_WINDOW_BYTES};
-use futures::stream::{self, BoxStream};
 use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream};
 use futures::{FutureExt, Stream, StreamExt, TryFutureExt, TryStreamExt, future};
 use phoenixmldb_memory::Account;
 use phoenixmldb_proto::internal::fragments_request::Kind;

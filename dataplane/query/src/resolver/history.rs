@@ -31,6 +31,7 @@ impl ClusterReader {
     /// Blocks the thread. The tree has no origin, so updates to it are not stored.
     pub(crate) fn document_at(&self, uri: &str, at: Timestamp) -> Result<Node> {
         self.has_fetched.store(true, Ordering::Relaxed);
+        self.coordinator.keep_snapshot();
         match self.runtime.block_on(Box::pin(self.fetch_at(uri, at))) {
             Ok(found) => found.ok_or_else(|| fail("FODC0002", format!("document {uri} did not exist at {}", at.0))),
             Err(error @ (CoordinatorError::TooOld { .. } | CoordinatorError::DistortedTime { .. })) => {

@@ -14,6 +14,7 @@ use crate::resolver::module_folders::ModuleFolders;
 use crate::resolver::remote_waits::RemoteWaits;
 use crate::updates::batch_scope::BatchScope;
 use parking_lot::Mutex;
+use phoenixmldb_coordinator::Home;
 use phoenixmldb_coordinator::change::{DocumentKey, Writes};
 use phoenixmldb_coordinator::documents::prefetch::ReadOptions;
 use phoenixmldb_coordinator::documents::prefetcher::Prefetcher;
@@ -112,6 +113,8 @@ pub(crate) struct ClusterReader {
     pub(crate) reads: Mutex<Reads>,
     pub(crate) read_containers: Mutex<ReadContainers>,
     pub(crate) statistics: Mutex<QueryStatistics>,
+    /// The common home of the containers that the query has looked up; `None` before the first.
+    pub(crate) home: Mutex<Option<Option<Home>>>,
     /// Whether the query has got a document or a collection that it has asked for.
     pub(crate) has_fetched: AtomicBool,
     /// The number of pending updates at which their size is estimated again.
@@ -158,6 +161,7 @@ impl ClusterReader {
             reads: Mutex::default(),
             read_containers: Mutex::default(),
             statistics: Mutex::default(),
+            home: Mutex::default(),
             has_fetched: AtomicBool::new(false),
             next_size_check: AtomicU64::new(0),
             batch_scope: OnceLock::new(),
@@ -227,6 +231,13 @@ impl ClusterReader {
         if let Some(batch) = self.batch_scope.get() {
             batch.check_read(&container)?;
         }
+        let mut home = self.home.lock();
+        if *home != Some(None) {
+            let key_hash = self.stored_key_in(&container).map(|key| container.partitioner().hash(&key));
+            let own = self.coordinator.home_in(&container, key_hash);
+            *home = Some(home.map_or(own, |earlier| self.coordinator.common_home(earlier, own)));
+        }
+        drop(home);
         Ok(container)
     }
 
@@ -310,7 +321,10 @@ impl ClusterReader {
             let answer = match &shard_key {
                 Some(key) => Box::pin(self.coordinator.read_by_key(document, key, read, wanted, deadline)).await?,
                 None => {
-                    self.prefetcher
+                    let of_transaction = self.scope.transaction.as_ref().map(|transaction| &transaction.prefetcher);
+                    of_transaction
+                        .filter(|prefetcher| prefetcher.has(&key))
+                        .unwrap_or(&self.prefetcher)
                         .read(&self.coordinator, document, ReadOptions { read, content: wanted, deadline })
                         .await?
                 }
@@ -345,7 +359,9 @@ impl ClusterReader {
             parts = Some(needed);
             break (info.stored, self.register(container, key, &tree));
         };
-        if let Some(trees) = self.kept_trees().filter(|_| stored.bytes >= KEPT_TREE_BYTES_MIN) {
+        if let Some(trees) =
+            self.kept_trees().filter(|_| stored.bytes >= KEPT_TREE_BYTES_MIN && stored.version != Timestamp::ZERO)
+        {
             // A handle of its own does not keep this query's origin alive.
             let tree = root.tree.handle(None, None);
             trees.put(container.id, name, KeptTree { version: stored.version, tree, parts: parts.map(Arc::new) });

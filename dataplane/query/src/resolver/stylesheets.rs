@@ -75,7 +75,7 @@ async fn read_revision(reader: &ClusterReader, uri: &str) -> Option<Revision> {
     let document = DocumentRef { container: &container, name: &name };
     let key = document.key();
     // An uncommitted write has no version, and must not reach other callers. Only the content tells whether the query sees a keyed one.
-    if scope.writes.contains_key(&key) || reader.key_in(&container).is_some() {
+    if scope.writes.contains_key(&key) || reader.key_in(&container).is_some() || !coordinator.keep_snapshot() {
         return None;
     }
     let answer = coordinator.read_document(document, scope.read, ContentWanted::Nothing, scope.deadline).await;

@@ -204,6 +204,10 @@ impl Resolver for ClusterResolver {
         self.reader().document_at(uri, timestamp_of(at)?)
     }
 
+    fn note_missing_version(&self) {
+        self.reader().coordinator.keep_snapshot();
+    }
+
     fn is_stored(&self, document: &Node) -> bool {
         Origin::of(&document.tree).is_some()
     }

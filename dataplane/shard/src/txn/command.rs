@@ -5,6 +5,7 @@ use crate::encoding::{
     ENCODING, read_document, read_list, read_txn, write_document, write_documents, write_shards, write_txn,
 };
 use crate::outcome::Committed;
+use crate::txn::basis::Basis;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_types::{ContainerId, DocumentName, Epoch, ShardId, Timestamp, TxnId};
@@ -99,6 +100,9 @@ pub enum TxnCommand {
         /// All shards that the transaction changes, including the anchor.
         participants: Vec<ShardId>,
         intents: Vec<Intent>,
+        /// Empty unless the commit is chained. It then needs these states, which include those of all changed documents, instead of
+        /// the ones at its start.
+        bases: Vec<Basis>,
         /// The step is refused if this write id already has an answer.
         receipt: Option<Box<Receipt>>,
     },
@@ -236,6 +240,12 @@ impl TxnCommand {
         }
     }
 
+    /// Whether this is a commit with [bases](Basis).
+    #[must_use]
+    pub const fn is_chained(&self) -> bool {
+        matches!(self, Self::CommitLast { bases, .. } if !bases.is_empty())
+    }
+
     /// The step in one word, for logs and for the names of crash points.
     #[must_use]
     pub fn verb(&self) -> &'static str {
@@ -270,10 +280,18 @@ impl TxnCommand {
                 write_txn(writer.u8(6), *txn).u64(commit_ts.map_or(0, |commit_ts| commit_ts.0)).u8(u8::from(*last))
             }
             Self::Forget { below } => writer.u8(7).u64(below.0),
-            Self::CommitLast { txn, epoch, commit_ts, deadline, participants, intents, receipt } => {
-                let kind = if receipt.is_some() { 13 } else { 9 };
+            Self::CommitLast { txn, epoch, commit_ts, deadline, participants, intents, bases, receipt } => {
+                let kind = match (bases.is_empty(), receipt) {
+                    (true, None) => 9,
+                    (true, Some(_)) => 13,
+                    (false, None) => 14,
+                    (false, Some(_)) => 15,
+                };
                 let writer = write_txn(writer.u8(kind), *txn).u64(epoch.0).u64(commit_ts.0).u64(deadline.0);
-                let writer = write_intents(write_shards(writer, participants), intents);
+                let mut writer = write_intents(write_shards(writer, participants), intents);
+                if !bases.is_empty() {
+                    writer = bases.iter().fold(writer.varint(bases.len() as u64), |writer, basis| basis.write(writer));
+                }
                 receipt.iter().fold(writer, |writer, receipt| receipt.write(writer))
             }
             Self::Finish { starts } => {
@@ -318,14 +336,15 @@ impl TxnCommand {
                 commit: Committed::read(reader, kind == 12)?,
                 stamp: SessionStamp::read(reader)?.read_fingerprint(reader)?,
             },
-            kind @ (9 | 13) => Self::CommitLast {
+            kind @ (9 | 13..=15) => Self::CommitLast {
                 txn: read_txn(reader)?,
                 epoch: Epoch(reader.u64()?),
                 commit_ts: Timestamp(reader.u64()?),
                 deadline: Timestamp(reader.u64()?),
                 participants: read_list(reader, |reader| Ok(ShardId(reader.u32()?)))?,
                 intents: read_list(reader, Intent::read)?,
-                receipt: (kind == 13).then(|| Receipt::read(reader).map(Box::new)).transpose()?,
+                bases: if kind >= 14 { read_list(reader, Basis::read)? } else { Vec::new() },
+                receipt: matches!(kind, 13 | 15).then(|| Receipt::read(reader).map(Box::new)).transpose()?,
             },
             10 => Self::Finish { starts: read_list(reader, |reader| Ok(Timestamp(reader.u64()?)))? },
             kind => return Err(KvError::damaged("command", format!("unknown transaction step {kind}"))),

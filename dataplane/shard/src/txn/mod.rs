@@ -32,6 +32,7 @@
 //! Percolator: Peng and Dabek, OSDI 2010. The record, and readers that push it, are also in CockroachDB: Taft et al.,
 //! SIGMOD 2020.
 
+pub mod basis;
 pub mod command;
 pub mod coordinator;
 pub mod lock;
@@ -44,6 +45,7 @@ pub mod status;
 pub mod unfinished;
 pub mod validation;
 
+pub use basis::{Basis, Seen};
 pub use command::{Intent, NameRange, ReadSet, Receipt, TxnCommand};
 pub use coordinator::{Action, CommitProtocol, Event, Verdict};
 pub use lock::{Lock, Promise};

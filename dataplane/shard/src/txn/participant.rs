@@ -9,6 +9,7 @@ use crate::limits::LARGE_STEP_DOCUMENTS_MIN;
 use crate::meta::raise_last_commit;
 use crate::outcome::{Committed, Outcome, Refusal, Written};
 use crate::session;
+use crate::txn::basis::{self, Basis, Seen};
 use crate::txn::command::{Intent, ReadSet, TxnCommand};
 use crate::txn::lock::{self, Lock};
 use crate::txn::record::{self, ParticipantState, RecordChange, TxnRecord};
@@ -25,17 +26,17 @@ use phoenixmldb_types::{ShardId, Timestamp, TxnId};
 pub(crate) fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &TxnCommand) -> Result<Outcome, KvError> {
     match command {
         TxnCommand::Prepare { txn, epoch, deadline, participants, intents, stamp } => {
-            let changes = Changes { txn: *txn, epoch: *epoch, intents, stamp: stamp.as_ref() };
+            let changes = Changes { txn: *txn, epoch: *epoch, intents, bases: &[], stamp: stamp.as_ref() };
             prepare(overlay, shard, &changes, *deadline, participants)
         }
         TxnCommand::CommitOnePhase { txn, epoch, commit_ts, deadline, intents, reads, stamp } => {
             if commit_ts >= deadline {
                 return Ok(Outcome::Refused(Refusal::Expired));
             }
-            let changes = Changes { txn: *txn, epoch: *epoch, intents, stamp: stamp.as_ref() };
+            let changes = Changes { txn: *txn, epoch: *epoch, intents, bases: &[], stamp: stamp.as_ref() };
             commit_one_phase(overlay, shard, &changes, *commit_ts, reads)
         }
-        TxnCommand::CommitLast { txn, epoch, commit_ts, deadline, participants, intents, receipt } => {
+        TxnCommand::CommitLast { txn, epoch, commit_ts, deadline, participants, intents, bases, receipt } => {
             if commit_ts >= deadline || shard != txn.anchor {
                 return Ok(Outcome::Refused(Refusal::Expired));
             }
@@ -43,7 +44,7 @@ pub(crate) fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &TxnComm
             if is_new && earlier_answer(overlay, shard, receipt.as_ref().map(|receipt| &receipt.stamp))?.is_some() {
                 return Ok(Outcome::Refused(Refusal::Ended));
             }
-            let changes = Changes { txn: *txn, epoch: *epoch, intents, stamp: None };
+            let changes = Changes { txn: *txn, epoch: *epoch, intents, bases, stamp: None };
             let outcome = commit_one_phase(overlay, shard, &changes, *commit_ts, &ReadSet::default())?;
             if is_new && let Outcome::Transaction(status) = outcome {
                 if let Some(receipt) = receipt {
@@ -51,7 +52,7 @@ pub(crate) fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &TxnComm
                     session::store_answer(overlay, shard, &receipt.stamp, *commit_ts, &answer)?;
                 }
                 // Only the locks on other shards need a record.
-                if receipt.is_none() || participants.len() > 1 {
+                if participants.len() > 1 || receipt.is_none() && bases.is_empty() {
                     record::store(overlay, shard, *txn, &TxnRecord { status, participants: participants.clone() });
                 }
             }
@@ -118,6 +119,11 @@ pub fn is_large(snapshot: &dyn Snapshot, shard: ShardId, step: &TxnCommand) -> R
     Ok(documents >= LARGE_STEP_DOCUMENTS_MIN)
 }
 
+/// Whether a transaction has ended on this shard, and so has no locks there.
+pub fn has_finished(snapshot: &dyn Snapshot, shard: ShardId, txn: TxnId) -> Result<bool, KvError> {
+    Ok(matches!(ParticipantState::load(snapshot, shard, txn)?, Some(ParticipantState::Finished { .. })))
+}
+
 /// The answer to an earlier attempt at the same write. Transactions of users have no stamp, and so no such answer.
 fn earlier_answer(
     overlay: &Overlay<'_>,
@@ -166,7 +172,7 @@ fn prepare(
     let mut documents = Vec::with_capacity(intents.len());
     for Intent { container, name, change } in intents {
         let document = keyspace::document(shard, *container, name);
-        let staged = stage(overlay, &document, change, txn)?;
+        let staged = stage(overlay, &document, change, txn.start_ts)?;
         overlay.put(Cf::Lock, document, Lock { txn, deadline, staged }.encode());
         documents.push((*container, name.clone()));
     }
@@ -201,11 +207,11 @@ fn follow_anchor(overlay: &mut Overlay<'_>, shard: ShardId, txn: TxnId) -> Resul
 }
 
 /// Writes the blocks of a change that nobody sees yet, and returns the version record to publish later.
-fn stage(overlay: &mut Overlay<'_>, document: &[u8], change: &Change, txn: TxnId) -> Result<Record, KvError> {
+fn stage(overlay: &mut Overlay<'_>, document: &[u8], change: &Change, writer: Timestamp) -> Result<Record, KvError> {
     Ok(match change {
-        Change::Put(content) => Record::Put(mvcc::stage(overlay, document, content, txn.start_ts)?),
+        Change::Put(content) => Record::Put(mvcc::stage(overlay, document, content, writer)?),
         deletion @ (Change::Delete | Change::Expire) => {
-            Record::Delete { writer: txn.start_ts, commit_ts: Timestamp::ZERO, is_expiry: *deletion == Change::Expire }
+            Record::Delete { writer, commit_ts: Timestamp::ZERO, is_expiry: *deletion == Change::Expire }
         }
     })
 }
@@ -258,7 +264,7 @@ fn commit_one_phase(
     commit_ts: Timestamp,
     reads: &ReadSet,
 ) -> Result<Outcome, KvError> {
-    let Changes { txn, intents, stamp, .. } = *changes;
+    let Changes { txn, intents, bases, stamp, .. } = *changes;
     match record::status(overlay, shard, txn)?.0 {
         TxnStatus::Absent => {}
         committed @ TxnStatus::Committed { .. } => return Ok(Outcome::Transaction(committed)),
@@ -266,6 +272,9 @@ fn commit_one_phase(
     }
     if let Some(answer) = earlier_answer(overlay, shard, stamp)? {
         return Ok(answer);
+    }
+    if let Some(refusal) = basis::check_all(overlay, shard, bases, commit_ts)? {
+        return Ok(Outcome::Refused(refusal));
     }
     if let Some(refusal) = check_changes(overlay, shard, changes)? {
         return Ok(Outcome::Refused(refusal));
@@ -276,10 +285,17 @@ fn commit_one_phase(
     if let Some(refusal) = check_publish(overlay, shard, changes, commit_ts)? {
         return Ok(Outcome::Refused(refusal));
     }
+    let is_after_start = |basis: &Basis| match basis.seen {
+        Seen::Absent => false,
+        Seen::Version(version) => version > txn.start_ts,
+        Seen::Proposal(_) => true,
+    };
+    // The blocks of a version are stored under a later timestamp than those of the version before.
+    let writer = if bases.iter().any(is_after_start) { commit_ts } else { txn.start_ts };
     let mut written = Vec::with_capacity(intents.len());
     for Intent { container, name, change } in intents {
         let document = keyspace::document(shard, *container, name);
-        let staged = stage(overlay, &document, change, txn)?;
+        let staged = stage(overlay, &document, change, writer)?;
         written.push(publish(overlay, shard, &document, staged, commit_ts)?);
     }
     store_answer(overlay, shard, stamp, commit_ts, written)?;

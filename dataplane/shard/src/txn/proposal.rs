@@ -4,7 +4,9 @@
 //! every replica would apply it if that is possible at all. So the leader also refuses steps that could be applied, but
 //! that no healthy node sends.
 
+use crate::limits::LARGE_STEP_DOCUMENTS_MIN;
 use crate::outcome::Refusal;
+use crate::txn::basis::Basis;
 use crate::txn::command::{Intent, TxnCommand};
 use crate::txn::record::ParticipantState;
 use crate::txn::validation::{check_resolve, has_duplicates};
@@ -30,7 +32,10 @@ pub fn objection(snapshot: &dyn Snapshot, shard: ShardId, step: &TxnCommand) -> 
             if *commit_ts <= txn.start_ts {
                 return Ok(Some(format!("it began at {}, which is not before {commit_ts}", txn.start_ts)));
             }
-            check_intents(snapshot, shard, *txn, intents)
+            match step {
+                TxnCommand::CommitLast { bases, .. } if !bases.is_empty() => Ok(check_chained(intents, bases)),
+                _ => check_intents(snapshot, shard, *txn, intents),
+            }
         }
         TxnCommand::Resolve { txn, commit_ts, .. } => {
             let Some(ParticipantState::Prepared { deadline, documents, .. }) =
@@ -62,6 +67,12 @@ pub fn objection(snapshot: &dyn Snapshot, shard: ShardId, step: &TxnCommand) -> 
         | TxnCommand::Finish { .. }
         | TxnCommand::Forget { .. } => Ok(None),
     }
+}
+
+fn check_chained(intents: &[Intent], bases: &[Basis]) -> Option<String> {
+    let has_basis = |it: &Intent| bases.iter().any(|basis| basis.container == it.container && basis.name == it.name);
+    let is_valid = bases.len() < LARGE_STEP_DOCUMENTS_MIN && !has_duplicates(intents) && intents.iter().all(has_basis);
+    (!is_valid).then(|| "its changes do not match its bases".to_owned())
 }
 
 fn check_intents(

@@ -11,7 +11,7 @@ use crate::txn::command::TxnCommand;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_types::{ContainerId, DocumentName, Timestamp, TxnId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 pub type DocumentId = (ContainerId, DocumentName);
 
@@ -46,6 +46,14 @@ pub struct Reservation {
     pub is_firm: bool,
 }
 
+/// How a document is reserved.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Mode {
+    /// Together with others that only read it.
+    Shared,
+    Exclusive,
+}
+
 /// Requests that concern the memory of a leader. None of them becomes a log entry, although the steps in them do.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReservationCommand {
@@ -53,7 +61,14 @@ pub enum ReservationCommand {
     Reserve {
         reservation: Reservation,
         documents: Vec<DocumentId>,
+        /// Further documents, which are only read.
+        shared: Vec<DocumentId>,
         snapshot: Option<Timestamp>,
+    },
+    /// Waits for the reservations of a replay, which need not wait for earlier writes.
+    Turn {
+        reservation: Reservation,
+        documents: Vec<DocumentId>,
     },
     Release(Claim),
     /// A step that passes the reservations of this claim, and yields to all others.
@@ -80,13 +95,25 @@ impl Claim {
     }
 }
 
+impl Reservation {
+    fn write(self, writer: Writer) -> Writer {
+        self.claim.write(writer).varint(self.hold_ms).u8(u8::from(self.is_firm))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
+        Ok(Self { claim: Claim::read(reader)?, hold_ms: reader.varint()?, is_firm: reader.u8()? != 0 })
+    }
+}
+
 impl ReservationCommand {
     pub(crate) fn write(&self, writer: Writer) -> Writer {
         match self {
-            Self::Reserve { reservation: Reservation { claim, hold_ms, is_firm }, documents, snapshot } => {
-                let writer = claim.write(writer.u8(1)).varint(*hold_ms).u8(u8::from(*is_firm));
-                write_documents(writer, documents).u64(snapshot.unwrap_or_default().0)
+            Self::Reserve { reservation, documents, shared, snapshot } => {
+                let writer = reservation.write(writer.u8(if shared.is_empty() { 1 } else { 9 }));
+                let writer = write_documents(writer, documents).u64(snapshot.unwrap_or_default().0);
+                if shared.is_empty() { writer } else { write_documents(writer, shared) }
             }
+            Self::Turn { reservation, documents } => write_documents(reservation.write(writer.u8(8)), documents),
             Self::Release(claim) => claim.write(writer.u8(2)),
             Self::Step(claim, step) => step.write(claim.write(writer.u8(3))),
             Self::Hold(Some(claim), step) => step.write(claim.write(writer.u8(4))),
@@ -98,14 +125,11 @@ impl ReservationCommand {
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
         match reader.u8()? {
-            1 => Ok(Self::Reserve {
-                reservation: Reservation {
-                    claim: Claim::read(reader)?,
-                    hold_ms: reader.varint()?,
-                    is_firm: reader.u8()? != 0,
-                },
+            kind @ (1 | 9) => Ok(Self::Reserve {
+                reservation: Reservation::read(reader)?,
                 documents: read_list(reader, read_document)?,
                 snapshot: Some(Timestamp(reader.u64()?)).filter(|at| *at != Timestamp::ZERO),
+                shared: if kind == 9 { read_list(reader, read_document)? } else { Vec::new() },
             }),
             2 => Ok(Self::Release(Claim::read(reader)?)),
             3 => Ok(Self::Step(Claim::read(reader)?, TxnCommand::read(reader)?)),
@@ -113,6 +137,9 @@ impl ReservationCommand {
             5 => Ok(Self::Hold(None, TxnCommand::read(reader)?)),
             6 => Ok(Self::Confirm { txn: read_txn(reader)?, commit_ts: Timestamp(reader.u64()?) }),
             7 => Ok(Self::Cancel(Timestamp(reader.u64()?))),
+            8 => {
+                Ok(Self::Turn { reservation: Reservation::read(reader)?, documents: read_list(reader, read_document)? })
+            }
             kind => Err(KvError::damaged("command", format!("unknown reservation request {kind}"))),
         }
     }
@@ -123,17 +150,29 @@ struct Holder {
     claim: Claim,
     expires_ms: u64,
     is_firm: bool,
+    mode: Mode,
+}
+
+impl Holder {
+    fn new(Reservation { claim, hold_ms, is_firm }: Reservation, mode: Mode, now_ms: u64) -> Self {
+        Self { claim, expires_ms: now_ms + hold_ms.min(RESERVATION_MS_MAX), is_firm, mode }
+    }
 }
 
 #[derive(Default)]
 struct Queue {
-    holder: Option<Holder>,
-    waiting: BTreeSet<Claim>,
+    holders: Vec<Holder>,
+    /// With the reservation of each claim that is ready to share the document.
+    waiting: BTreeMap<Claim, Option<Reservation>>,
 }
 
 impl Queue {
-    fn holder(&self, now_ms: u64) -> Option<Holder> {
-        self.holder.filter(|holder| now_ms < holder.expires_ms)
+    fn holders(&self, now_ms: u64) -> impl Iterator<Item = Holder> {
+        self.holders.iter().copied().filter(move |holder| now_ms < holder.expires_ms)
+    }
+
+    fn first_waiting(&self) -> Option<Claim> {
+        self.waiting.keys().next().copied()
     }
 }
 
@@ -153,28 +192,44 @@ pub struct ReservationTable {
 }
 
 impl ReservationTable {
-    /// Reserves a document, or renews its reservation.
-    pub fn acquire(&mut self, document: &DocumentId, wanted: Reservation, now_ms: u64) -> Result<(), Taken> {
+    /// Reserves a document, or renews its reservation. When the turn of a waiting reader comes, all waiting readers get the document.
+    pub fn acquire(
+        &mut self,
+        document: &DocumentId,
+        wanted: Reservation,
+        mode: Mode,
+        now_ms: u64,
+    ) -> Result<(), Taken> {
         if self.queues.len() >= RESERVED_DOCUMENTS_MAX && !self.queues.contains_key(document) {
             return Ok(());
         }
-        let Reservation { claim, hold_ms, is_firm } = wanted;
+        let claim = wanted.claim;
         let queue = self.queues.entry(document.clone()).or_default();
-        match (queue.holder(now_ms), queue.waiting.first()) {
-            (Some(holder), _) if holder.claim != claim => {
-                Err(Taken { by: holder.claim, expires_ms: Some(holder.expires_ms) })
-            }
-            (None, Some(first)) if *first < claim => Err(Taken { by: *first, expires_ms: None }),
-            _ => {
-                queue.holder = Some(Holder { claim, expires_ms: now_ms + hold_ms.min(RESERVATION_MS_MAX), is_firm });
-                Ok(())
-            }
+        queue.holders.retain(|holder| now_ms < holder.expires_ms);
+        let excludes = |holder: &&Holder| holder.claim != claim && holder.mode.max(mode) == Mode::Exclusive;
+        if let Some(holder) = queue.holders.iter().find(excludes) {
+            return Err(Taken { by: holder.claim, expires_ms: Some(holder.expires_ms) });
         }
+        if let Some(own) = queue.holders.iter_mut().find(|holder| holder.claim == claim) {
+            *own = Holder::new(wanted, mode.max(own.mode), now_ms);
+        } else if let Some(first) = queue.first_waiting().filter(|first| *first < claim) {
+            return Err(Taken { by: first, expires_ms: None });
+        } else if mode == Mode::Shared && queue.holders.is_empty() && queue.waiting.contains_key(&claim) {
+            queue.holders.extend(queue.waiting.values().flatten().map(|reader| Holder::new(*reader, mode, now_ms)));
+        } else {
+            queue.holders.push(Holder::new(wanted, mode, now_ms));
+        }
+        Ok(())
     }
 
     /// Keeps younger claims from getting a document, until [`Self::leave`].
     pub fn enqueue(&mut self, document: &DocumentId, claim: Claim) {
-        self.queues.entry(document.clone()).or_default().waiting.insert(claim);
+        self.queues.entry(document.clone()).or_default().waiting.insert(claim, None);
+    }
+
+    /// As [`Self::enqueue`], for a claim that only reads the document.
+    pub fn enqueue_reader(&mut self, document: &DocumentId, wanted: Reservation) {
+        self.queues.entry(document.clone()).or_default().waiting.insert(wanted.claim, Some(wanted));
     }
 
     pub fn leave(&mut self, document: &DocumentId, claim: Claim) {
@@ -187,8 +242,8 @@ impl ReservationTable {
     pub fn release(&mut self, claim: Claim, now_ms: u64) -> bool {
         let mut had_any = false;
         self.queues.retain(|_, queue| {
-            had_any |= queue.holder.take_if(|holder| holder.claim == claim).is_some();
-            queue.holder(now_ms).is_some() || !queue.waiting.is_empty()
+            had_any |= queue.holders.extract_if(.., |holder| holder.claim == claim).count() > 0;
+            queue.holders(now_ms).next().is_some() || !queue.waiting.is_empty()
         });
         had_any
     }
@@ -202,10 +257,11 @@ impl ReservationTable {
     #[must_use]
     pub fn rival(&self, document: &DocumentId, own: Option<Claim>, now_ms: u64) -> Option<Claim> {
         let queue = self.queues.get(document).filter(|_| own != Some(Claim::EXEMPT))?;
-        match queue.holder(now_ms) {
-            Some(holder) => own.map_or(holder.is_firm, |own| own != holder.claim).then_some(holder.claim),
-            None => queue.waiting.first().copied().filter(|first| Some(*first) < own),
+        if queue.holders(now_ms).next().is_none() {
+            return queue.first_waiting().filter(|first| Some(*first) < own);
         }
+        let mut holders = queue.holders(now_ms);
+        holders.find(|holder| own.map_or(holder.is_firm, |own| own != holder.claim)).map(|holder| holder.claim)
     }
 
     /// The key and the holder of the first reservation of a whole container for which a write of these documents has to wait.
@@ -222,7 +278,7 @@ impl ReservationTable {
         let containers = documents.chunk_by(|one, other| one.0 == other.0).map(|same| same[0].0);
         containers.filter(|container| !container.is_directory()).find_map(|container| {
             let key = whole_container(container);
-            let holder = self.queues.get(&key)?.holder(now_ms).filter(|holder| Some(holder.claim) != own)?;
+            let holder = self.queues.get(&key)?.holders(now_ms).find(|holder| Some(holder.claim) != own)?;
             Some((key, Taken { by: holder.claim, expires_ms: Some(holder.expires_ms) }))
         })
     }
@@ -237,7 +293,9 @@ impl ReservationTable {
     pub fn claim_for_write(&mut self, documents: &[DocumentId], now_ms: u64) -> Option<Claim> {
         let queues = documents.iter().filter_map(|document| self.queues.get(document));
         let last = queues
-            .filter_map(|queue| queue.holder(now_ms).map(|holder| holder.claim).max(queue.waiting.last().copied()))
+            .flat_map(|queue| {
+                queue.holders(now_ms).map(|holder| holder.claim).chain(queue.waiting.keys().next_back().copied())
+            })
             .max()?;
         self.queued_writes += 1;
         // No transaction has so many attempts.
@@ -261,26 +319,56 @@ mod tests {
     #[test]
     fn the_oldest_waiter_follows_a_release_or_an_expiry() {
         let mut table = ReservationTable::default();
-        table.acquire(&document(), of_age(5), 0).unwrap();
+        table.acquire(&document(), of_age(5), Mode::Exclusive, 0).unwrap();
         for age in [7, 3] {
             table.enqueue(&document(), of_age(age).claim);
         }
-        assert_eq!(table.acquire(&document(), of_age(3), 1), Err(Taken { by: of_age(5).claim, expires_ms: Some(100) }));
+        assert_eq!(
+            table.acquire(&document(), of_age(3), Mode::Exclusive, 1),
+            Err(Taken { by: of_age(5).claim, expires_ms: Some(100) })
+        );
         assert!(table.release(of_age(5).claim, 2));
-        assert_eq!([7, 3].map(|age| table.acquire(&document(), of_age(age), 2).is_ok()), [false, true]);
+        assert_eq!(
+            [7, 3].map(|age| table.acquire(&document(), of_age(age), Mode::Exclusive, 2).is_ok()),
+            [false, true]
+        );
         table.leave(&document(), of_age(3).claim);
         assert!(table.claim_for_write(&[document()], 3) > Some(of_age(7).claim));
-        assert_eq!([101, 102].map(|now_ms| table.acquire(&document(), of_age(7), now_ms).is_ok()), [false, true]);
+        assert_eq!(
+            [101, 102].map(|now_ms| table.acquire(&document(), of_age(7), Mode::Exclusive, now_ms).is_ok()),
+            [false, true]
+        );
         table.leave(&document(), of_age(7).claim);
         table.release(of_age(7).claim, 103);
         assert!(table.queues.is_empty());
     }
 
     #[test]
+    fn waiting_readers_take_one_turn_together_and_later_ones_pass_no_writer() {
+        let mut table = ReservationTable::default();
+        table.acquire(&document(), of_age(1), Mode::Exclusive, 0).unwrap();
+        table.enqueue_reader(&document(), of_age(2));
+        table.enqueue(&document(), of_age(3).claim);
+        table.enqueue_reader(&document(), of_age(4));
+        table.release(of_age(1).claim, 1);
+        for age in [2, 4] {
+            table.acquire(&document(), of_age(age), Mode::Shared, 1).unwrap();
+            table.leave(&document(), of_age(age).claim);
+        }
+        assert!(table.acquire(&document(), of_age(5), Mode::Shared, 1).is_err());
+        assert_eq!(table.rival(&document(), Some(of_age(2).claim), 1), Some(of_age(4).claim));
+        let writer_gets_it = [2, 4].map(|age| {
+            table.release(of_age(age).claim, 2);
+            table.acquire(&document(), of_age(3), Mode::Exclusive, 2).is_ok()
+        });
+        assert_eq!(writer_gets_it, [false, true]);
+    }
+
+    #[test]
     fn a_commit_without_a_claim_yields_only_to_a_firm_reservation() {
         for is_firm in [false, true] {
             let mut table = ReservationTable::default();
-            table.acquire(&document(), Reservation { is_firm, ..of_age(5) }, 0).unwrap();
+            table.acquire(&document(), Reservation { is_firm, ..of_age(5) }, Mode::Exclusive, 0).unwrap();
             let yields = |age: Option<u64>| table.rival(&document(), age.map(|age| of_age(age).claim), 1).is_some();
             assert_eq!([None, Some(4), Some(5)].map(yields), [is_firm, true, false]);
             assert_eq!(table.rival(&document(), Some(Claim::EXEMPT), 1), None);
@@ -289,12 +377,23 @@ mod tests {
 
     #[test]
     fn requests_survive_their_encoding() {
-        let reserve =
-            |snapshot| ReservationCommand::Reserve { reservation: of_age(1), documents: vec![document()], snapshot };
+        let reserve = |snapshot| ReservationCommand::Reserve {
+            reservation: of_age(1),
+            documents: vec![document()],
+            shared: vec![],
+            snapshot,
+        };
         let step = || TxnCommand::Forget { below: Timestamp(9) };
         let txn = TxnId { anchor: phoenixmldb_types::ShardId(1), start_ts: Timestamp(5) };
         for request in [
             reserve(None),
+            ReservationCommand::Reserve {
+                reservation: of_age(1),
+                documents: vec![],
+                shared: vec![document()],
+                snapshot: None,
+            },
+            ReservationCommand::Turn { reservation: of_age(1), documents: vec![document()] },
             reserve(Some(Timestamp(4))),
             ReservationCommand::Release(of_age(3).claim),
             ReservationCommand::Step(of_age(2).claim, step()),

@@ -10,6 +10,7 @@ use crate::meta::{configuration, timestamp};
 use crate::outcome::Refusal;
 use crate::safe_point;
 use crate::schema_fence;
+use crate::txn::basis::{Basis, conflict_with};
 use crate::txn::command::{Intent, NameRange, ReadSet};
 use crate::txn::lock;
 use phoenixmldb_store::keyspace::{self, MetaTag};
@@ -26,6 +27,8 @@ pub(crate) struct Changes<'a> {
     pub(crate) txn: TxnId,
     pub(crate) epoch: Epoch,
     pub(crate) intents: &'a [Intent],
+    /// Those of a chained commit, which replace the rule that the first committer wins.
+    pub(crate) bases: &'a [Basis],
     pub(crate) stamp: Option<&'a SessionStamp>,
 }
 
@@ -35,7 +38,7 @@ pub(crate) fn check_changes(
     shard: ShardId,
     changes: &Changes<'_>,
 ) -> Result<Option<Refusal>, KvError> {
-    let Changes { txn, epoch, intents, .. } = *changes;
+    let Changes { txn, epoch, intents, bases, .. } = *changes;
     if let Some((known, _)) = configuration(overlay, shard)?
         && epoch < known
     {
@@ -55,12 +58,13 @@ pub(crate) fn check_changes(
         if let Some(lock) = lock::on(overlay, &document)? {
             return Ok(Some(Refusal::Locked { container: *container, name: name.clone(), holder: lock.txn }));
         }
-        if planted::on(Bug::PrepareOverNewer) {
+        let has_references = matches!(change, Change::Put(content) if content.references.is_some());
+        if planted::on(Bug::PrepareOverNewer) || !(bases.is_empty() || has_references) {
             continue;
         }
         // First committer wins.
         let newest = mvcc::record_at(overlay, &document, Timestamp::MAX)?;
-        if let Some(record) = newest.as_ref().filter(|record| record.commit_ts() > txn.start_ts) {
+        if let Some(record) = newest.as_ref().filter(|record| bases.is_empty() && record.commit_ts() > txn.start_ts) {
             return Ok(Some(conflict_with(*container, name.clone(), record)));
         }
         if let Change::Put(content) = change
@@ -91,17 +95,6 @@ pub fn newer_version(
     Ok(None)
 }
 
-/// The refusal that names a newer version and the transaction that wrote it. A transaction writes its blocks under its
-/// start timestamp, which tells the writer of a version with content.
-#[must_use]
-pub fn conflict_with(container: ContainerId, name: DocumentName, record: &Record) -> Refusal {
-    let writer = match record {
-        Record::Put(info) => info.own_version().unwrap_or_default(),
-        Record::Delete { writer, .. } => *writer,
-    };
-    Refusal::Conflict { container, name, version: record.commit_ts(), writer }
-}
-
 /// Why the changes cannot become visible at `commit_ts`: a document has a version at or above it, or would get two.
 ///
 /// This cannot happen to a transaction whose start timestamp is from the oracle. But another node has sent the
@@ -114,7 +107,7 @@ pub(crate) fn check_publish(
 ) -> Result<Option<Refusal>, KvError> {
     let Changes { txn, intents, .. } = *changes;
     if commit_ts > txn.start_ts && !has_duplicates(intents) {
-        // `check_changes` has found no version above the start.
+        // `check_changes` has found no version above the start, or a chained commit none above its own timestamp.
         return Ok(None);
     }
     let mut published = BTreeSet::new();

@@ -362,6 +362,7 @@ impl World {
             Action::CommitLast => {
                 let commit_ts = self.tick();
                 let step = TxnCommand::CommitLast {
+                    bases: Vec::new(),
                     receipt: None,
                     txn: id,
                     epoch: Epoch(1),

@@ -20,12 +20,21 @@ pub(super) const TABLE: &[FunctionEntry] = &[
 
 const VALUE: &[&str] = &["node()?", "xs:string"];
 
+fn fact(ctx: &CallContext<'_>, node: &phoenixmldb_xdm::Node, key: &str) -> Option<Atomic> {
+    let facts = node.tree.facts()?;
+    let value = facts.get(key);
+    if value.is_none() && facts.version.is_none() && key.starts_with("dbxml:") {
+        ctx.dynamic().resolver.note_missing_version();
+    }
+    value
+}
+
 /// The value of a key for the document that a node is in. Empty when the document has no such key, or is in no
 /// database.
-fn value(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+fn value(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
     let (node, key) = (args.node(0)?, args.text_or_empty(1)?);
-    Ok(node.and_then(|node| node.tree.facts()?.get(&key)).into())
+    Ok(node.and_then(|node| fact(ctx, &node, &key)).into())
 }
 
 /// For a node: a map of the metadata that users store with its document. For a key: its value for the document of the
@@ -38,7 +47,7 @@ fn value_or_all(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequen
         return Ok(Sequence::from(Function::from(Map::from_iter(entries))));
     }
     let (node, key) = (node_or_context(ctx, &args, 1)?, args.text_or_empty(0)?);
-    Ok(node.and_then(|node| node.tree.facts()?.get(&key)).into())
+    Ok(node.and_then(|node| fact(ctx, &node, &key)).into())
 }
 
 fn containers(ctx: &mut CallContext<'_>, _: Vec<Sequence>) -> Result<Sequence> {

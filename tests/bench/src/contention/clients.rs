@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(super) struct Sample {
     pub(super) per_second: f64,
     pub(super) p99_ms: f64,

@@ -23,8 +23,10 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) async fn start(folder: &Path, relay: &Relay) -> Result<Self> {
-        let (processes, client) = zones::start(folder, relay, COUNTERS).await?;
+    pub(super) async fn start(folder: &Path, relay: &Relay, shards: u32) -> Result<Self> {
+        let folder = folder.join(format!("{shards}-shards"));
+        std::fs::create_dir(&folder)?;
+        let (processes, client) = zones::start(&folder, relay, COUNTERS, &["--shards", &shards.to_string()]).await?;
         client.create_container("log", ContainerOptions::default(), false).await?;
         let nodes = processes.nodes.iter().map(|node| Http::new(&node.client)).collect();
         Ok(Self { client, nodes, _processes: processes })

@@ -18,6 +18,7 @@ use std::time::Duration;
 use workload::{Database, WORKLOADS};
 
 const ROUND_TRIP_MS: u64 = 2;
+const LAYOUTS: [(&str, u32); 2] = [("one shard", 1), ("16 shards", 16)];
 
 #[derive(Debug, Serialize)]
 struct Line {
@@ -60,16 +61,21 @@ pub(crate) async fn measure(
 ) -> Result<Report> {
     let relay = Relay::default();
     relay.set_round_trip_ms(ROUND_TRIP_MS);
-    let cluster = Cluster::start(folder, &relay).await.context("starting the cluster")?;
-    let mut contention = lines(cluster, clients, length, say).await?;
+    let mut contention = Vec::new();
+    for (layout, shards) in LAYOUTS {
+        say(&format!("{layout}:"));
+        let cluster = Cluster::start(folder, &relay, shards).await.context("starting the cluster")?;
+        let in_layout = |line: Line| Line { workload: format!("{layout}, {}", line.workload), ..line };
+        contention.extend(lines(cluster, clients, length, say).await?.into_iter().map(in_layout));
+    }
     let sessions = clients.iter().copied().max().unwrap_or(1);
     let postgres = if with_postgresql { Postgres::start(folder, &relay, sessions)? } else { None };
     if let Some(postgres) = postgres {
         say("PostgreSQL:");
         let peers = lines(postgres, clients, length, say).await.context("measuring PostgreSQL")?;
-        for (line, peer) in contention.iter_mut().zip(peers) {
+        for (line, peer) in contention.iter_mut().zip(peers.iter().cycle()) {
             line.ratio = Some(line.sample.per_second / peer.sample.per_second);
-            line.postgresql = Some(peer.sample);
+            line.postgresql = Some(peer.sample.clone());
         }
     }
     let machine = machine::describe(folder)?;

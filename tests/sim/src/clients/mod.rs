@@ -13,6 +13,7 @@ pub mod keyed;
 pub mod lists;
 mod patchers;
 pub mod renewed;
+mod tickets;
 pub mod totals;
 pub mod transactions;
 mod twins;

@@ -1,4 +1,4 @@
-//! Clients that increment two documents with one updating query over HTTP. The node retries conflicts, and moves the retries to
+//! Clients that increment two documents with one updating query over HTTP. The node retries conflicts, and forwards the update to
 //! a leader.
 //!
 //! Each increment must count exactly once, and a query that fetches both documents must find them equal.
@@ -35,7 +35,7 @@ impl Clients {
         if stored != acknowledged {
             self.history.violation("counter", format!("{acknowledged} updating queries have added up to {stored}"));
         }
-        self.updates.store(acknowledged, std::sync::atomic::Ordering::Relaxed);
+        self.updates.fetch_add(acknowledged, std::sync::atomic::Ordering::Relaxed);
     }
 
     /// Returns the number of its increments.

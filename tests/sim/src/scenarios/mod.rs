@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed scenario
 
 mod catch_up;
+mod chains;
 mod changes;
 mod cluster_map;
 mod durability;
@@ -165,6 +166,11 @@ pub fn run(bug: Bug) -> Vec<String> {
         Bug::BlindRetry => play(PLAIN_SEED, losses::a_commit_whose_answer_is_lost_is_not_repeated),
         Bug::ForwardedCommitUnsettled => play(PLAIN_SEED, forwarding::a_commit_is_settled_on_the_shards),
         Bug::ForwardedUpdateIsRepeatable => play(PLAIN_SEED, forwarding::an_update_that_may_have_run_is_not_redirected),
+        Bug::ChainSkipsDependency | Bug::ChainAnswersEarly => {
+            play(PLAIN_SEED, chains::a_failed_proposal_takes_its_successor_along)
+        }
+        Bug::ChainReportsEarlyError => play(PLAIN_SEED, chains::a_failed_proposal_causes_no_error),
+        Bug::ReplayIgnoresAnswer => play(PLAIN_SEED, chains::a_replay_commits_only_with_the_same_answers),
         Bug::ScrubWithoutComparison => {
             play_unmonitored(scrub::cluster(), PLAIN_SEED, scrub::a_replica_that_differs_is_rebuilt)
         }

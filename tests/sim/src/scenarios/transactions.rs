@@ -82,6 +82,7 @@ pub(super) async fn a_snapshot_includes_an_anchor_commit_in_flight(world: Arc<Wo
     slow_down_anchor(&world);
     let intents = deletion(&on_anchor);
     let commit = TxnCommand::CommitLast {
+        bases: Vec::new(),
         receipt: None,
         txn,
         epoch,

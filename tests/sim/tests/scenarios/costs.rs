@@ -379,11 +379,11 @@ fn a_contended_endpoint_moves_to_its_leader_and_outlives_it() {
         };
         let kill = async {
             let moved = async {
-                while cluster.world.opened_calls("ForwardService/Execute") < 10 {
+                while cluster.world.opened_calls("ForwardService/Call") < 10 {
                     sleep(Duration::from_millis(1)).await;
                 }
             };
-            tokio::time::timeout(LIMIT, moved).await.expect("retries move to the leader");
+            tokio::time::timeout(LIMIT, moved).await.expect("updates move to the leader");
             cluster.world.crash(leader - 1).await;
         };
         futures::join!(futures::future::join_all((0..9).map(client)), kill);

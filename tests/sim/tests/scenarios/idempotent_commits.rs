@@ -20,7 +20,7 @@ fn name(round: u64, attempt: usize) -> String {
 async fn attempt(coordinator: QueryCoordinator, round: u64, attempt: usize) -> Option<Timestamp> {
     let request = BeginRequest { isolation: Isolation::Snapshot, timeout: LIMIT, read_only: false };
     let stamp = SessionStamp::new(SessionId(7), round, 1);
-    let identity = RequestIdentity { stamp, digest: b"request", only_document: None };
+    let identity = RequestIdentity { stamp, digest: b"request", only_document: None, home: None };
     let txn = match coordinator.begin_once(request, Retry::Announced, identity, LIMIT).await.ok()? {
         Begun::AlreadyCommitted(commit) => return Some(commit.commit_ts),
         Begun::Open(open) => open.handle,

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
 mod busy;
+mod chains;
 mod clocks;
 mod conflicts;
 mod connectivity;
