@@ -52,6 +52,9 @@ pub struct TransactionOptions {
     /// How many times [`Client::transaction`] retries after a conflict. The default is 20 retries over about 7 seconds.
     /// Other failures are retried according to [`crate::RetryPolicy`].
     pub max_retries: Option<u32>,
+    /// The shard key of the documents that [`Client::transaction_with`] changes. The transaction then begins on the leader of their
+    /// shard, once one with the same closure and key has committed. It may still use any other document.
+    pub shard_key: Option<String>,
 }
 
 /// An open transaction. If it is dropped before [`Transaction::commit`], it is rolled back in the background.
@@ -178,7 +181,8 @@ impl Client {
         Fut: Future<Output = Result<T, ClientError>>,
     {
         // The closures of one function share a name, but rarely a size.
-        self.run_transaction(RequestKind::of((std::any::type_name::<F>(), size_of::<Fut>())), options, work).await
+        let kind = RequestKind::of((std::any::type_name::<F>(), size_of::<Fut>(), &options.shard_key));
+        self.run_transaction(kind, options, work).await
     }
 
     /// Begins where the last transaction of this kind had its documents.

@@ -82,7 +82,10 @@ pub(crate) fn execute(
 fn estimate(run: &ShardRun<'_>, survey: &Survey<'_>) -> Result<()> {
     let (all, _) = run.reader.count()?;
     let mut summary = run.summary.borrow_mut();
-    if survey.bids.lowest().path != AccessPath::Columns {
+    let chosen = survey.bids.lowest();
+    if chosen.path == AccessPath::Postings(Postings::InOrder) {
+        summary.expected_documents = Some(all.min(chosen.cost.0));
+    } else if chosen.path != AccessPath::Columns {
         summary.expected_documents = Some(survey.candidates.count().map_or(all, |named| all.min(named as u64)));
     }
     let name = |path| match path {

@@ -53,13 +53,18 @@ fn an_index_hides_no_value_of_another_type_in_any_namespace() {
         "count($D/Q{u}o[*:v > 97])".to_owned(),
         "count($D/Q{u}o[Q{u}v/text() > 97])".to_owned(),
         first(3, "for $o in $D/Q{u}o", &[("number($o/Q{u}v)", "")], "string($o)"),
+        "count($D/*:o[*:v > 97])".to_owned(),
+        "count($D/*:o[Q{u}v > 97])".to_owned(),
+        "count($D/*:o[*:v > 97 or *:w/*:v > 97])".to_owned(),
     ];
-    for definition in ["v", "o/v as number", "o/Q{u}v as number", "Q{u}v"] {
-        for unusual in ["<v>1,250.00</v>", "<v xmlns='other'>many</v>", "<v>-<!---->5</v>"] {
+    for definition in ["v", "o/v as number", "/o/v", "o/Q{u}v as number", "Q{u}v"] {
+        for unusual in ["<v>1,250.00</v>", "<v xmlns='other'>many</v>", "<v>-<!---->5</v>", "<w><v>99</v></w>"] {
             let mut replica = Replica::with_indexes(&[definition], false)
                 .with_documents(100, |number| format!("<o xmlns='u'><v>{number}</v></o>"));
             assert_eq!(replica.ask(&fragments[3]).result.unwrap(), "2");
-            assert!(replica.ask(&fragments[3]).summary.found_by.contains("index"), "{definition}");
+            for fragment in [&fragments[3], &fragments[6]] {
+                assert!(replica.ask(fragment).summary.found_by.contains("index"), "{definition}: {fragment}");
+            }
             replica.write(50, Some(&format!("<o xmlns='u'>{unusual}</o>")));
             for fragment in &fragments {
                 let expected = replica.answer(&without_indexes(&request(fragment, Output::Items)), replica.now);

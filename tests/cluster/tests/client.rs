@@ -26,6 +26,7 @@ async fn the_client_finds_all_nodes_through_one() {
     let all = formed(&mut cluster).await;
     all.create_container("c", ContainerOptions::default(), false).await.unwrap();
     a_late_duplicate_call_undoes_nothing(&cluster.nodes[0].client).await;
+    transactions_begin_at_the_leader_of_their_shard_key(&all).await;
     let nowhere: Vec<String> = free_ports(2).unwrap().iter().map(|port| format!("127.0.0.1:{port}")).collect();
 
     let mut listed = nowhere.clone();
@@ -70,6 +71,26 @@ async fn the_client_finds_all_nodes_through_one() {
             client.get_document("c", "a.xml", Consistency::Strong).await.unwrap();
         }
         asked().await > before
+    })
+    .await;
+}
+
+async fn transactions_begin_at_the_leader_of_their_shard_key(client: &Client) {
+    let keyed = ContainerOptions { shard_key_path: "/a/@k".into(), ..ContainerOptions::default() };
+    client.create_container("keyed", keyed, false).await.unwrap();
+    until("a whole round of transactions begins at the leaders", || async {
+        let mut all_at_leader = true;
+        for key in 0..12 {
+            let options = TransactionOptions { shard_key: Some(key.to_string()), ..TransactionOptions::default() };
+            let committed = client.transaction_with(options, |txn| async move {
+                txn.put("keyed", &format!("{key}.xml"), format!("<a k='{key}'/>")).await?;
+                Ok(txn.transaction_id().to_owned())
+            });
+            let id = committed.await.unwrap();
+            let leader = client.locate_key("keyed", &key.to_string()).await.unwrap().leader;
+            all_at_leader &= id.ends_with(&format!("@{leader}"));
+        }
+        all_at_leader
     })
     .await;
 }

@@ -187,21 +187,25 @@ fn has_all(path: &IndexPath, condition: &Condition, is_loose: bool) -> bool {
                 && node.is_attribute == condition.is_attribute
                 && *condition.name.local == *node.name.local
                 && (condition.any_namespace || fits(&condition.name, &node.name, is_loose))
-                && if parents.first().is_some_and(KeyName::is_any_root) {
-                    condition.route.as_deref().is_some_and(|route| leads_through(route, parents, is_loose))
-                } else {
-                    is_inside(parents, condition.parents.iter(), is_loose)
-                        && (!is_rooted || condition.is_rooted && condition.parents.len() == parents.len())
-                }
+                && (condition.route.as_deref().is_some_and(|route| leads_through(route, parents, *is_rooted, is_loose))
+                    || !parents.first().is_some_and(KeyName::is_any_root)
+                        && is_inside(parents, condition.parents.iter(), is_loose)
+                        && (!is_rooted || condition.is_rooted && condition.parents.len() == parents.len()))
         }
     }
 }
 
-/// Whether all steps of a route but the last select only these elements, of which the first is any root.
-fn leads_through(route: &[NameTest], parents: &[KeyName], is_loose: bool) -> bool {
-    let is_named =
-        |(test, parent): (&NameTest, _)| matches!(test, NameTest::Name(name) if fits(name, parent, is_loose));
-    route.len() == parents.len() + 1 && route.iter().zip(parents).skip(1).all(is_named)
+/// Whether the steps of a route before its last one select only these elements, and with `is_rooted` are all of its steps.
+fn leads_through(route: &[NameTest], parents: &[KeyName], is_rooted: bool, is_loose: bool) -> bool {
+    let Some((_, above)) = route.split_last() else { return false };
+    let is_named = |(test, parent): (&NameTest, &KeyName)| match test {
+        _ if parent.is_any_root() => true,
+        NameTest::Name(name) => fits(name, parent, is_loose),
+        NameTest::Local(local) => is_loose && parent.uri.is_empty() && **local == *parent.local,
+        NameTest::Any | NameTest::Namespace(_) => false,
+    };
+    (above.len() == parents.len() || !is_rooted && above.len() > parents.len())
+        && above.iter().rev().zip(parents.iter().rev()).all(is_named)
 }
 
 /// Whether an element or attribute, in any namespace, is at a path. `around` has the names of its ancestors, the nearest first.

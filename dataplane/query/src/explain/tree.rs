@@ -49,7 +49,7 @@ fn print(out: &mut Vec<String>, line: &PlanLine, more_details: Vec<String>) {
 
 fn access_paths<'s>(summaries: impl Iterator<Item = &'s FragmentSummary>) -> String {
     let paths: BTreeSet<&str> = summaries.filter_map(|summary| summary.found_by.split(';').next()).collect();
-    Vec::from_iter(paths).join(", ")
+    Vec::from_iter(paths).join("; ")
 }
 
 /// What each access path would cost the shards together; `None` if they had no choice.

@@ -8,12 +8,21 @@ use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::types::{ItemType, SequenceType};
 use phoenixmldb_xdm::{Atomic, AtomicType, Item, Sequence};
 
-/// Whether a value from the host takes the declared type of its variable. An untyped one does, such as one from a command
-/// line. An exact number is promoted, because a client that sends JSON cannot choose the type of a number.
-fn adapts(item: &Item, declared: &SequenceType) -> bool {
-    let is_floating = matches!(declared.item, ItemType::Atomic(AtomicType::Double | AtomicType::Float));
-    matches!(item, Item::Atomic(Atomic::Untyped(_)))
-        || is_floating && matches!(item, Item::Atomic(Atomic::Integer(..) | Atomic::Decimal(_)))
+/// What is converted to the declared type of a variable in place of an item from the host; `None` if the item keeps its type.
+///
+/// An untyped value is converted, such as one from a command line. So are exact numbers and the strings of dates and times, because a
+/// client that sends JSON cannot choose their types.
+fn adapted(item: Item, declared: &SequenceType) -> Option<Item> {
+    use AtomicType::{Date, DateTime, Double, Duration, Float, Time};
+    let wanted = if let ItemType::Atomic(wanted) = declared.item { Some(wanted.primitive()) } else { None };
+    match (&item, wanted) {
+        (Item::Atomic(Atomic::Untyped(_)), _)
+        | (Item::Atomic(Atomic::Integer(..) | Atomic::Decimal(_)), Some(Double | Float)) => Some(item),
+        (Item::Atomic(Atomic::String(text, ..)), Some(Date | DateTime | Time | Duration)) => {
+            Some(Item::Atomic(Atomic::Untyped(text.clone())))
+        }
+        _ => None,
+    }
 }
 
 impl Evaluator {
@@ -61,9 +70,12 @@ impl Evaluator {
                 Sequence::Null
             }
             (Some(value), _) => {
-                let value = match &global.declared_type {
-                    Some(wanted) if value.iter().all(|item| adapts(&item, wanted)) => self.converted(value, wanted)?,
-                    _ => value,
+                let value = if let Some(wanted) = &global.declared_type
+                    && let Some(items) = value.iter().map(|item| adapted(item, wanted)).collect::<Option<Vec<Item>>>()
+                {
+                    self.converted(items.into(), wanted)?
+                } else {
+                    value
                 };
                 if let Some(wanted) = &global.declared_type
                     && !wanted.matches(&value)

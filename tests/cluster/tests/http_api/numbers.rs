@@ -17,6 +17,7 @@ pub(super) async fn check(api: &Api) {
         ("as xs:decimal external; $n", "19.99", "19.99"),
         ("as xs:double external; $n", "19.99", "19.99"),
         ("as xs:double external; $n", ID, "8.944500102198305E19"),
+        ("as xs:date external; day-from-date($n)", r#""2026-02-03""#, "3"),
         ("as array(xs:double) external; $n?1", r#"{"type": "json", "value": "[2500000]"}"#, "2500000"),
     ] {
         assert_eq!(run("query", query, number).await.trim_end(), expected, "{query}");

@@ -66,7 +66,7 @@ impl State {
         }
         let Begin { isolation, open_for, read_only } = begin;
         let isolation = isolation.unwrap_or(default).into();
-        let options = TransactionOptions { isolation, timeout: Some(open_for), read_only, max_retries: None };
+        let options = TransactionOptions { isolation, timeout: Some(open_for), read_only, ..Default::default() };
         let transaction = client.begin(options).await?;
         *self = Self::Open(Box::new(Open { transaction, begun: Instant::now() }));
         Ok(())
