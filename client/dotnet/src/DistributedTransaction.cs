@@ -119,7 +119,9 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
 
     internal static Task<DistributedTransaction> BeginAsync(
         Transport transport, TransactionOptions options, CancellationToken cancellationToken) =>
-        SendBeginAsync(transport, BeginBody(options), Homes.ManualTransaction, null, cancellationToken);
+        SendBeginAsync(
+            transport, BeginBody(options), Homes.TransactionKind(Homes.ManualTransaction, options), null,
+            cancellationToken);
 
     /// <summary>
     /// Begins an attempt of a retry loop. <paramref name="conflicted"/> is the previous one, if it has lost a conflict.
@@ -139,7 +141,8 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
         }
 
         // A retry runs on the node of its predecessor, so any other node would forward all of its requests.
-        return SendBeginAsync(transport, body, kind, conflicted?._coordinator, cancellationToken);
+        return SendBeginAsync(
+            transport, body, Homes.TransactionKind(kind, options), conflicted?._coordinator, cancellationToken);
     }
 
     internal static string NameOf(IsolationLevel isolation) => isolation switch

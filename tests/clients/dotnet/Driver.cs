@@ -90,6 +90,8 @@ internal sealed class Driver
     private async Task ExecuteAsync(JsonNode request, JsonObject reply)
     {
         bool isSnapshot = (bool?)request["snapshot"] == true;
+        var settings = new TransactionOptions { ShardKey = (string?)request["shardKey"] };
+        settings = isSnapshot ? settings with { IsolationLevel = IsolationLevel.Snapshot } : settings;
         switch (Text(request, "op"))
         {
             case "connect":
@@ -159,7 +161,7 @@ internal sealed class Driver
                     Text(request, "query"), isSnapshot ? new() { IsolationLevel = IsolationLevel.Snapshot } : null));
                 break;
             case "transaction" when Text(request, "form") == "manual":
-                await using (DistributedTransaction manual = await Client.BeginDistributedTransactionAsync())
+                await using (DistributedTransaction manual = await Client.BeginDistributedTransactionAsync(settings))
                 {
                     await RunStepsAsync(manual, request["steps"]!.AsArray());
                     await manual.CommitAsync();
@@ -167,12 +169,10 @@ internal sealed class Driver
 
                 break;
             case "transaction" when Text(request, "form") == "other callback":
-                await Client.RunTransactionAsync(txn => RunStepsAsync(txn, request["steps"]!.AsArray()));
+                await Client.RunTransactionAsync(txn => RunStepsAsync(txn, request["steps"]!.AsArray()), settings);
                 break;
             case "transaction":
-                await Client.RunTransactionAsync(
-                    txn => RunStepsAsync(txn, request["steps"]!.AsArray()),
-                    isSnapshot ? new() { IsolationLevel = IsolationLevel.Snapshot } : null);
+                await Client.RunTransactionAsync(txn => RunStepsAsync(txn, request["steps"]!.AsArray()), settings);
                 break;
             case "deploy":
                 DeploymentResult deployment = await Client.DeployAsync(

@@ -44,6 +44,10 @@ def isolation(request: Message) -> Message:
     return {"isolation": "snapshot"} if request.get("snapshot") else {}
 
 
+def transaction_options(request: Message) -> Message:
+    return {**isolation(request), "shard_key": request.get("shardKey")}
+
+
 def is_stale(read: phoenixmldb.Document | phoenixmldb.Summary) -> bool:
     return read.stale_ms is not None
 
@@ -105,13 +109,15 @@ class BlockingDriver:
                 patched = self.client.container(container).patch(name, content, if_version=if_version(request))
                 return {"version": str(patched.version)}
             case {"op": "transaction", "steps": steps, "form": "manual"}:
-                with self.client.transaction() as transaction:
+                with self.client.transaction(**transaction_options(request)) as transaction:
                     self.run_steps(transaction, steps)
             case {"op": "transaction", "steps": steps, "form": "other callback"}:
-                self.client.run_transaction(lambda transaction: self.run_steps(transaction, steps))
+                self.client.run_transaction(
+                    lambda transaction: self.run_steps(transaction, steps), **transaction_options(request)
+                )
             case {"op": "transaction", "steps": steps}:
                 self.client.run_transaction(
-                    lambda transaction: self.run_steps(transaction, steps), **isolation(request)
+                    lambda transaction: self.run_steps(transaction, steps), **transaction_options(request)
                 )
             case {"op": "deploy", "folder": folder}:
                 deployment = self.client.deploy(folder, name=request.get("name"))
@@ -179,13 +185,15 @@ class AsyncioDriver:
                 patched = await self.client.container(container).patch(name, content, if_version=if_version(request))
                 return {"version": str(patched.version)}
             case {"op": "transaction", "steps": steps, "form": "manual"}:
-                async with self.client.transaction() as transaction:
+                async with self.client.transaction(**transaction_options(request)) as transaction:
                     await self.run_steps(transaction, steps)
             case {"op": "transaction", "steps": steps, "form": "other callback"}:
-                await self.client.run_transaction(lambda transaction: self.run_steps(transaction, steps))
+                await self.client.run_transaction(
+                    lambda transaction: self.run_steps(transaction, steps), **transaction_options(request)
+                )
             case {"op": "transaction", "steps": steps}:
                 await self.client.run_transaction(
-                    lambda transaction: self.run_steps(transaction, steps), **isolation(request)
+                    lambda transaction: self.run_steps(transaction, steps), **transaction_options(request)
                 )
             case {"op": "deploy", "folder": folder}:
                 deployment = await self.client.deploy(folder, name=request.get("name"))

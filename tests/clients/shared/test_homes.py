@@ -198,6 +198,17 @@ def test_each_callback_has_its_own_home(driver: Driver, nodes: ScriptedNodes, fo
     assert callees(driver, nodes, "transaction", form=form) == {1}
 
 
+@pytest.mark.parametrize("form", ["callback", "manual"])
+def test_each_shard_key_of_a_transaction_has_its_own_home(driver: Driver, nodes: ScriptedNodes, form: str) -> None:
+    teach(driver, nodes, LOW, "transaction", form=form, shardKey="north")
+    teach(driver, nodes, HIGH, "transaction", form=form, shardKey="south")
+    teach(driver, nodes, None, "transaction", form=form)
+    for key, home, leader in [("north", LOW, 1), ("south", HIGH, 2)]:
+        nodes.home = home
+        assert callees(driver, nodes, "transaction", form=form, shardKey=key) == {leader}
+        assert not any(key in repr(received.request) for received in nodes.received)
+
+
 def test_a_transaction_that_wrote_nothing_keeps_the_home(driver: Driver, nodes: ScriptedNodes) -> None:
     teach(driver, nodes, LOW, "transaction")
     nodes.script["commit"] = ["empty"]

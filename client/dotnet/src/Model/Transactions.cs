@@ -27,4 +27,9 @@ public sealed record TransactionOptions
     /// outlasts the locks of a failed node.
     /// </summary>
     public int MaxRetries { get; init; } = 20;
+
+    /// <summary>
+    /// A routing hint: the client remembers a leader for each key. The transaction may still use any document.
+    /// </summary>
+    public string? ShardKey { get; init; }
 }

@@ -21,6 +21,10 @@ internal sealed class Homes
     /// <summary>The closures of one lambda expression share its method.</summary>
     public static int CallbackKind(Delegate work) => work.Method.GetHashCode();
 
+    /// <summary>Leaves the kind unchanged if there is no shard key.</summary>
+    public static int TransactionKind(int kind, TransactionOptions options) =>
+        options.ShardKey is null ? kind : HashCode.Combine(kind, options.ShardKey);
+
     private static ulong? Parse(JsonElement response) =>
         response.Optional("home") is { ValueKind: JsonValueKind.String } text
         && ulong.TryParse(text.GetString(), NumberStyles.None, CultureInfo.InvariantCulture, out ulong home)

@@ -29,6 +29,11 @@ def callback_kind(work: Callable[..., object]) -> int:
     return id(getattr(work, "__code__", type(work)))
 
 
+def transaction_kind(kind: int, shard_key: object) -> int:
+    """Leaves the kind unchanged if there is no shard key."""
+    return kind if shard_key is None else hash((kind, shard_key))
+
+
 def _is_hash(text: str) -> bool:
     return len(text) <= _HASH_DIGITS_MAX and text.isascii() and text.isdigit() and int(text) <= _HASH_MAX
 

@@ -11,6 +11,7 @@ from . import _documents as documents
 from ._connection import Connection
 from ._content import Content
 from ._documents import MergePatch
+from ._homes import transaction_kind
 from ._http import Request, Response
 from ._options import Address, checked_timeout
 from ._queries import UpdateOptions, Variables, query_request, receive_result
@@ -31,6 +32,8 @@ class TransactionOptions(TypedDict, total=False):
     read_only: bool
     timeout: float
     """Seconds after which the cluster rolls back an open transaction; 60 by default."""
+    shard_key: str | None
+    """A routing hint: the client remembers a leader for each key. The transaction may still use any document."""
 
 
 def _begin_members(options: TransactionOptions) -> dict[str, object]:
@@ -163,7 +166,7 @@ class AsyncTransaction:
 
     def __init__(self, connection: Connection, options: TransactionOptions, kind: int) -> None:
         self._connection = connection
-        self._kind = kind
+        self._kind = transaction_kind(kind, options.get("shard_key"))
         self._members = _begin_members(options)
         self._preferred: Address | None = None
         self._begun: _OpenTransaction | None = None

@@ -124,8 +124,8 @@ final class Driver {
     }
 
     private void transact(Json request) {
-        TransactionOptions options =
-                request.flag("snapshot") ? TransactionOptions.defaults().snapshot() : TransactionOptions.defaults();
+        var keyed = TransactionOptions.defaults().shardKey(request.optionalText("shardKey").orElse(null));
+        TransactionOptions options = request.flag("snapshot") ? keyed.snapshot() : keyed.serializable();
         switch (request.optionalText("form").orElse("callback")) {
             case "manual" -> {
                 try (var txn = client.begin(options)) {

@@ -296,7 +296,8 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
 
     /** Begins a transaction with options; see {@link #begin()}. */
     public Transaction begin(TransactionOptions options) {
-        return new Transaction(TransactionControl.begin(this, options.members, Homes.MANUAL_TRANSACTION, null));
+        long kind = options.kind(Homes.MANUAL_TRANSACTION);
+        return new Transaction(TransactionControl.begin(this, options.members, kind, null));
     }
 
     /** Runs work without a result; see {@link #callInTransaction(TransactionOptions, Function)}. */

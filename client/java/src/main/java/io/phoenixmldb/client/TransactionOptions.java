@@ -1,5 +1,6 @@
 package io.phoenixmldb.client;
 
+import io.phoenixmldb.client.internal.cluster.Homes;
 import java.time.Duration;
 import java.util.Map;
 
@@ -7,15 +8,17 @@ import java.util.Map;
 public final class TransactionOptions {
     final Map<String, Object> members;
     final int conflictRetries;
+    private final String shardKey;
 
-    private TransactionOptions(Map<String, Object> members, int conflictRetries) {
+    private TransactionOptions(Map<String, Object> members, int conflictRetries, String shardKey) {
         this.members = members;
         this.conflictRetries = conflictRetries;
+        this.shardKey = shardKey;
     }
 
     /** Selects serializable isolation, the server's timeout, and 20 retries after conflicts. */
     public static TransactionOptions defaults() {
-        return new TransactionOptions(Map.of("isolation", "serializable"), 20);
+        return new TransactionOptions(Map.of("isolation", "serializable"), 20, null);
     }
 
     /** Selects serializable isolation, under which reads also conflict with concurrent writes. */
@@ -41,10 +44,19 @@ public final class TransactionOptions {
     /** Sets how often a callback runs again after conflicts. */
     public TransactionOptions maxRetries(int retries) {
         Arguments.atLeast(0, retries, "maxRetries");
-        return new TransactionOptions(members, retries);
+        return new TransactionOptions(members, retries, shardKey);
+    }
+
+    /** Sets a routing hint: the client remembers a leader for each key. The transaction may still use any document. */
+    public TransactionOptions shardKey(String key) {
+        return new TransactionOptions(members, conflictRetries, key);
+    }
+
+    long kind(long base) {
+        return Homes.transactionKind(base, shardKey);
     }
 
     TransactionOptions with(String name, Object value) {
-        return new TransactionOptions(Arguments.with(members, name, value), conflictRetries);
+        return new TransactionOptions(Arguments.with(members, name, value), conflictRetries, shardKey);
     }
 }

@@ -41,14 +41,15 @@ record TransactionRunner(PhoenixmlClient client, TransactionOptions options, lon
 
     /** Names the predecessor that has lost a conflict, if any, so that the retry queues for its documents. */
     private TransactionControl begin(TransactionControl conflicted) {
+        long keyed = options.kind(kind);
         if (options.conflictRetries == 0) {
-            return TransactionControl.begin(client, options.members, kind, null);
+            return TransactionControl.begin(client, options.members, keyed, null);
         }
         Map<String, Object> members = Arguments.with(options.members, "willRetry", true);
         // A retry runs on the node of its predecessor, so any other node would forward all of its requests.
         return conflicted == null
-                ? TransactionControl.begin(client, members, kind, null)
+                ? TransactionControl.begin(client, members, keyed, null)
                 : TransactionControl.begin(
-                        client, Arguments.with(members, "retryOf", conflicted.id()), kind, conflicted.coordinator());
+                        client, Arguments.with(members, "retryOf", conflicted.id()), keyed, conflicted.coordinator());
     }
 }

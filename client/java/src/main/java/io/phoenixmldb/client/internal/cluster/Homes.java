@@ -35,6 +35,11 @@ public final class Homes {
         return work.getClass().hashCode();
     }
 
+    /** Leaves the kind unchanged if the shard key is null. */
+    public static long transactionKind(long kind, String shardKey) {
+        return kind + Objects.hashCode(shardKey) * MULTIPLIER;
+    }
+
     synchronized OptionalLong get(long kind) {
         Long home = homes.get(kind);
         return home == null ? OptionalLong.empty() : OptionalLong.of(home);
