@@ -31,6 +31,19 @@ def test_shapes_are_ranked_and_open_in_the_editor(page: Page) -> None:
         expect(shapes.filter(has_text="declare")).to_have_text(f"$a * $b (: {re.sub('[12]', '?', prolog)} :)")
 
 
+def test_shards_per_commit_and_contention_advice_are_shown(page: Page, cluster: Cluster) -> None:
+    url = f"{cluster.url()}/v1/query-statistics"
+    page.request.post(f"{cluster.url()}/v1/query", data={"query": "1"})
+    statistics = page.request.get(url).json()
+    contended = {"commits": 4, "committedShards": 12, "contentionAdvice": "its commits conflict"}
+    statistics["shapes"] = [statistics["shapes"][0] | contended]
+    page.route(f"{url}?*", lambda route: route.fulfill(json=statistics))
+    visit(page, cluster.url(), "top-queries")
+    region(page, "Query shapes").get_by_text("advice", exact=True).click()
+    expect(page.get_by_role("dialog").locator("dt:text-is('Shards per commit') + dd")).to_have_text("3")
+    expect(page.get_by_role("dialog")).to_contain_text("Its commits conflict")
+
+
 def test_what_other_users_have_written_stays_text(page: Page, cluster: Cluster) -> None:
     url = f"{cluster.url()}/v1/query-statistics"
     page.request.post(f"{cluster.url()}/v1/query", data={"query": "1"})
