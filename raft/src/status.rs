@@ -104,6 +104,13 @@ impl RaftGroup {
         self.silent_ms() > self.timing().election_timeout_max_ms * 2 && self.has_members()
     }
 
+    /// Whether this replica is a learner that hears from its leader. It may be replaying the log from its beginning.
+    #[must_use]
+    pub fn is_joining(&self) -> bool {
+        let is_learner = self.server_metrics().borrow_watched().state == ServerState::Learner;
+        is_learner && !self.is_cut_off()
+    }
+
     /// Whether this replica has missed enough heartbeats for an election to begin. This precedes [`Self::is_cut_off`].
     #[must_use]
     pub fn misses_heartbeats(&self) -> bool {

@@ -58,8 +58,8 @@ pub fn contention_advice(shape: &ShapeStatistics) -> Option<String> {
     let is_contended = shape.conflicts.saturating_mul(100) >= shape.commits.saturating_mul(CONTENDED_PERCENT_MIN);
     let shards = shards_per_commit(shape).filter(|_| is_contended && shape.committed_shards > shape.commits)?;
     Some(format!(
-        "its commits conflict, and change {shards} shards each; keep their documents on one shard: create the first container with \
-         --shard-key-path or --compact, and the others with --colocate-with"
+        "its commits conflict, and change {shards} shards each; keep their documents on one shard, in co-located containers \
+         (--colocate-with) that are compact or have the same shard key for all of them, and that have no global or unique index"
     ))
 }
 

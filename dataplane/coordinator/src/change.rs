@@ -53,6 +53,15 @@ pub struct Write {
     /// The name by which the container was found, and on which the caller needs permissions.
     pub container: ContainerName,
     pub change: Change,
+    /// The hash of the shard key to which its query was restricted. It must not replace a document that the query could not see.
+    pub restricted_to: Option<u64>,
+}
+
+impl Write {
+    #[must_use]
+    pub const fn new(container: ContainerName, change: Change) -> Self {
+        Self { container, change, restricted_to: None }
+    }
 }
 
 pub type Writes = BTreeMap<DocumentKey, Write>;
@@ -215,7 +224,7 @@ mod tests {
         entry: Option<Placement>,
         expected: impl Fn(ShardId, DocumentKey) -> Vec<(ShardId, ShardChange)>,
     ) {
-        let (router, write) = (router(), Write { container: ContainerName::parse("orders").unwrap(), change });
+        let (router, write) = (router(), Write::new(ContainerName::parse("orders").unwrap(), change));
         let key = DocumentKey { container: ContainerId(1), name: DocumentName::parse("o1.xml").unwrap() };
         let directory = router.locate_by_id(key.container, &key.name, &write.container).unwrap().id;
         let found = shard_changes(&router, &key, &write, entry).unwrap();

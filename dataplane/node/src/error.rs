@@ -149,6 +149,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         | CoordinatorError::ContainerDropped { .. }
         | CoordinatorError::DocumentNotFound { .. }
         | CoordinatorError::DocumentExists { .. }
+        | CoordinatorError::DocumentOfOtherKey { .. }
         | CoordinatorError::BinaryDocument { .. }
         | CoordinatorError::OutcomeForgotten
         | CoordinatorError::WriteIdReused

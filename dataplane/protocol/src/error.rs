@@ -98,6 +98,10 @@ pub enum CoordinatorError {
     /// The document exists, and the request does not allow replacing it.
     #[error("document {container}/{document} already exists")]
     DocumentExists { container: String, document: String },
+    #[error(
+        "document {container}/{document} already exists with another shard key than the one to which the query is restricted"
+    )]
+    DocumentOfOtherKey { container: String, document: String },
     /// The request expects another version of the document.
     #[error("document {container}/{document} {}", match (actual, expected) {
         // Only a transaction meets a document without a version: one that it has written itself.
@@ -462,7 +466,7 @@ impl CoordinatorError {
             Self::ContainerNotFound { .. } | Self::ContainerDropped { .. } => Code::ContainerNotFound,
             Self::Denied(_) => Code::PermissionDenied,
             Self::DocumentNotFound { .. } => Code::DocumentNotFound,
-            Self::DocumentExists { .. } => Code::DocumentExists,
+            Self::DocumentExists { .. } | Self::DocumentOfOtherKey { .. } => Code::DocumentExists,
             Self::VersionConflict { .. } => Code::VersionConflict,
             Self::OutcomeForgotten => Code::OutcomeUnknown,
             Self::WriteIdReused => Code::WriteIdReused,
@@ -580,6 +584,9 @@ impl CoordinatorError {
             Self::BinaryDocument { .. } => "read it with dbxml:binary-doc() or unparsed-text()",
             Self::DocumentExists { .. } => {
                 "to replace it, enable overwrite (omit --no-overwrite; in a query, pass map { 'overwrite': true() })"
+            }
+            Self::DocumentOfOtherKey { .. } => {
+                "choose a name that is unique in the container; to replace the document, run the query with its key or without one"
             }
             Self::VersionConflict { .. } => "read the current version of the document, then retry",
             Self::OutcomeForgotten => "read the document to check whether the write was applied",

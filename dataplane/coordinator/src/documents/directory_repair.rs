@@ -269,8 +269,7 @@ impl Coordinator {
         };
         // The newest document is written as if it moved here from where an older one is.
         let former = [(document.key(), found.pop().and_then(|(_, older)| older.placement))];
-        let writes =
-            Arc::new(Writes::from([(document.key(), Write { container: document.container.name.clone(), change })]));
+        let writes = Arc::new(Writes::from([(document.key(), Write::new(document.container.name.clone(), change))]));
         self.commit_with_directories(start_ts, &writes, &former, Vec::new(), None, deadline).await.map(|_| false)
     }
 }

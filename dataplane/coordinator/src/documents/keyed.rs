@@ -167,7 +167,7 @@ impl Coordinator {
         let media_type = encoded.media_type.clone();
         let document = write.document;
         let container = &document.container.name;
-        let change = Write { container: container.clone(), change: Change::Put(encoded) };
+        let change = Write::new(container.clone(), Change::Put(encoded));
         let (key, writes) = (&document.key(), Arc::new(Writes::from([(document.key(), change)])));
         let place = AnswerPlace { hash, container: document.container.id };
         let attempt = |start_ts| {
@@ -210,7 +210,7 @@ impl Coordinator {
         let mut writes = Writes::new();
         for (name, encoded) in documents {
             let key = DocumentKey { container: container.id, name };
-            writes.insert(key.clone(), Write { container: container.name.clone(), change: Change::Put(encoded) });
+            writes.insert(key.clone(), Write::new(container.name.clone(), Change::Put(encoded)));
             keys.push(key);
         }
         let (keys, writes) = (&keys, &Arc::new(writes));
@@ -301,7 +301,7 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<(Timestamp, Written), CoordinatorError> {
         let document = write.document;
-        let change = Write { container: document.container.name.clone(), change: deletion };
+        let change = Write::new(document.container.name.clone(), deletion);
         let writes = Arc::new(Writes::from([(document.key(), change)]));
         let id = document.container.id;
         let container = if document.container.is_keyed() { id.directory() } else { id };

@@ -194,7 +194,7 @@ mod tests {
         let xml = format!("<a>{}</a>", "x".repeat(bytes));
         let document = EncodedDocument::from_xml(xml.as_bytes(), &ParseOptions::default()).unwrap();
         let key = DocumentKey { container: ContainerId(1), name: DocumentName::parse(name).unwrap() };
-        (key, Write { container: ContainerName::parse("c").unwrap(), change: Change::Put(document) })
+        (key, Write::new(ContainerName::parse("c").unwrap(), Change::Put(document)))
     }
 
     #[test]

@@ -44,6 +44,22 @@ fn abort_if_outdated(txn: TxnHandle, error: CoordinatorError) -> CoordinatorErro
     CoordinatorError::TransactionAborted { txn, reason }
 }
 
+/// Names are unique across shard keys, so a name that is vacant under one key may be taken under another.
+fn check_restrictions(
+    writes: &Writes,
+    entries: &BTreeMap<DocumentKey, Option<Placement>>,
+) -> Result<(), CoordinatorError> {
+    for (key, write) in writes {
+        if let Some(hash) = write.restricted_to
+            && entries.get(key).copied().flatten().is_some_and(|entry| entry.hash != hash)
+        {
+            let (container, document) = (write.container.to_string(), key.name.to_string());
+            return Err(CoordinatorError::DocumentOfOtherKey { container, document });
+        }
+    }
+    Ok(())
+}
+
 impl Coordinator {
     /// Commits a transaction. A repeated call gets the first answer.
     #[boxed]
@@ -94,7 +110,11 @@ impl Coordinator {
                 self.end_if_ahead(&mut guard)?;
                 if matches!(
                     error.code(),
-                    Code::TxnAborted | Code::UniqueViolation | Code::SchemaViolation | Code::TooLarge
+                    Code::TxnAborted
+                        | Code::UniqueViolation
+                        | Code::SchemaViolation
+                        | Code::TooLarge
+                        | Code::DocumentExists
                 ) {
                     guard.end(Err(error.clone()));
                 }
@@ -188,6 +208,7 @@ impl Coordinator {
         let only_read = validated.documents.keys().filter(|key| !buffer.writes.contains_key(key));
         let documents = buffer.writes.keys().chain(only_read);
         let entries = reader.directory_entries(documents, start_ts, deadline).await?;
+        check_restrictions(&buffer.writes, &entries)?;
         let values = Box::pin(self.value_changes(buffer.writes.iter().collect(), start_ts, deadline)).await;
         let value_entries = values.and_then(ValueChanges::unless_violated);
         let value_entries = value_entries.map_err(|error| abort_if_outdated(transaction.handle, error))?;

@@ -214,7 +214,7 @@ mod tests {
         let written = {
             let mut guard = transaction.lock_open().await.unwrap();
             let key = DocumentKey { container: ContainerId(1), name: DocumentName::parse("a").unwrap() };
-            let write = Write { container: ContainerName::parse("c").unwrap(), change: Change::Delete };
+            let write = Write::new(ContainerName::parse("c").unwrap(), Change::Delete);
             guard.buffer().add(vec![(key, write)], u64::MAX).unwrap();
             Arc::downgrade(&guard.buffer().writes)
         };

@@ -480,7 +480,7 @@ impl Coordinator {
         document: DocumentRef<'_>,
         change: Change,
     ) -> Result<(), CoordinatorError> {
-        let write = Write { container: document.container.name.clone(), change };
+        let write = Write::new(document.container.name.clone(), change);
         self.buffer_writes(guard, vec![(document.key(), write)])
     }
 

@@ -237,7 +237,7 @@ mod tests {
             Change::Put(EncodedDocument { placement, ..with_postings(container, document.unwrap()).unwrap() })
         });
         let key = DocumentKey { container: container.id, name: DocumentName::parse(name).unwrap() };
-        buffer.add(vec![(key, Write { container: container.name.clone(), change })], u64::MAX).unwrap();
+        buffer.add(vec![(key, Write::new(container.name.clone(), change))], u64::MAX).unwrap();
     }
 
     fn filled(pool: &Arc<MemoryPool>, container: &MapContainer) -> Buffer {

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 /// For each shard, its leader and the position of its log.
 type Positions = BTreeMap<ShardId, (RaftId, u64)>;
 
-/// The leader of most entries between two readings, if they were many.
+/// The leader of most entries between two readings, if they were many. That of the only shard also serves all reads, so it needs none.
 fn busiest_leader(before: &Positions, after: &Positions, elapsed: Duration) -> Option<RaftId> {
     let mut by_leader: BTreeMap<RaftId, u64> = BTreeMap::new();
     for (shard, (leader, applied)) in after {
@@ -23,7 +23,7 @@ fn busiest_leader(before: &Positions, after: &Positions, elapsed: Duration) -> O
     }
     let all: u64 = by_leader.values().sum();
     let (leader, entries) = by_leader.into_iter().max_by_key(|(_, entries)| *entries)?;
-    let is_busy = entries * 1_000 >= ORACLE_FOLLOW_ENTRIES_PER_S_MIN * elapsed.as_millis() as u64;
+    let is_busy = after.len() == 1 || entries * 1_000 >= ORACLE_FOLLOW_ENTRIES_PER_S_MIN * elapsed.as_millis() as u64;
     (is_busy && entries * 100 >= all * ORACLE_FOLLOW_PERCENT_MIN).then_some(leader)
 }
 

@@ -98,7 +98,7 @@ impl Replicas {
                 }
                 at
             }
-            Read::Stale => self.resolved_ts(shard)?,
+            Read::Stale => self.stale_ts(shard, &group)?,
             Read::StaleAt(at) if self.has_snapshot(shard, at, scope)? => at,
             Read::StaleAt(at) => {
                 let resolved = self.resolved_ts(shard)?;
@@ -191,10 +191,19 @@ impl Replicas {
         }
     }
 
+    /// The timestamp of a stale read. A new replica would take it back to wherever it is in the log, so it leaves that to the voters.
+    fn stale_ts(&self, shard: ShardId, group: &RaftGroup) -> Result<Timestamp, TransportError> {
+        let resolved = self.resolved_ts(shard)?;
+        if group.is_joining() {
+            return Err(TransportError::Unreachable("the replica is new, and is catching up".to_owned()));
+        }
+        Ok(resolved)
+    }
+
     /// Tells at which timestamp this replica would serve a stale read now.
     pub fn resolved(&self, shard: ShardId) -> Result<Served, TransportError> {
         let group = self.group(shard)?;
-        Ok(self.served(&group, self.resolved_ts(shard)?, true))
+        Ok(self.served(&group, self.stale_ts(shard, &group)?, true))
     }
 
     pub async fn get(

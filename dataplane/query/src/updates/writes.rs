@@ -320,12 +320,33 @@ impl ClusterReader {
         set.add_deletions().map_err(|error| self.query_error(error))?;
         set.add_stored()?;
         set.add_updated()?;
-        let changes = set.changes.into_iter();
-        let changes: Vec<_> =
-            changes.map(|(Address { key, container }, change)| (key, Write { container, change })).collect();
+        let write = |(address, change): (Address, Change)| {
+            let restricted_to = self.restriction_of(&address, documents.stored.contains_key(&address))?;
+            Ok((address.key, Write { container: address.container, change, restricted_to }))
+        };
+        let changes: Fetched<Vec<_>> = set.changes.into_iter().map(write).collect();
+        let changes = changes.map_err(|error| self.query_error(error))?;
         let allowed = self.coordinator.check_changes(changes.iter().map(|(key, write)| (key, write)));
         allowed.map_err(|error| self.query_error(error))?;
         Ok(changes)
+    }
+
+    /// See [`Write::restricted_to`]. The commit looks the name up anyway, so only the transaction's own writes are checked here.
+    fn restriction_of(&self, address: &Address, is_put: bool) -> Fetched<Option<u64>> {
+        let own = self.scope.writes.get(&address.key);
+        if !is_put || self.scope.shard_key.is_none() {
+            return Ok(own.and_then(|own| own.restricted_to));
+        }
+        let container = self.container_at(address)?;
+        let hash = self.stored_key_in(&container).map(|key| container.partitioner().hash(&key));
+        let Some(own) = own else { return Ok(hash) };
+        if let Change::Put(EncodedDocument { placement: Some(placement), .. }) = &own.change
+            && hash.is_some_and(|hash| hash != placement.hash)
+        {
+            let (container, document) = (address.container.to_string(), address.key.name.to_string());
+            return Err(CoordinatorError::DocumentOfOtherKey { container, document });
+        }
+        Ok(own.restricted_to)
     }
 
     /// The change that stores new content of a document, with its postings and its placement. Blocks of the content

@@ -4,9 +4,9 @@
 use super::context::{Env, GlobalState};
 use super::{Evaluator, Focus};
 use crate::compile::plan::Program;
-use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::error::{Error, Result, fail};
 use phoenixmldb_xdm::types::{ItemType, SequenceType};
-use phoenixmldb_xdm::{Atomic, AtomicType, Item, Sequence};
+use phoenixmldb_xdm::{Atomic, AtomicType, Item, QName, Sequence};
 
 /// What is converted to the declared type of a variable in place of an item from the host; `None` if the item keeps its type.
 ///
@@ -52,6 +52,18 @@ impl Evaluator {
         Ok(())
     }
 
+    /// The value of an external variable with a declared type.
+    fn supplied(&self, mut value: Sequence, name: &QName, wanted: &SequenceType) -> Result<Sequence> {
+        let mismatch = format_args!("the value supplied for ${name} does not match the type {wanted}");
+        if let Some(items) = value.iter().map(|item| adapted(item, wanted)).collect::<Option<Vec<Item>>>() {
+            value = self.converted(items.into(), wanted).map_err(|mut error| {
+                error.message = format!("{mismatch}: {}", error.message);
+                error
+            })?;
+        }
+        if wanted.matches(&value) { Ok(value) } else { Err(fail("XPTY0004", mismatch.to_string())) }
+    }
+
     pub(super) fn global(&mut self, index: usize) -> Result<Sequence> {
         match &self.globals[index] {
             GlobalState::Set(value) => return Ok(value.clone()),
@@ -69,24 +81,10 @@ impl Evaluator {
             (Some(Sequence::Null), _) if global.declared_type.as_ref().is_none_or(|it| it.occurrence.accepts(0)) => {
                 Sequence::Null
             }
-            (Some(value), _) => {
-                let value = if let Some(wanted) = &global.declared_type
-                    && let Some(items) = value.iter().map(|item| adapted(item, wanted)).collect::<Option<Vec<Item>>>()
-                {
-                    self.converted(items.into(), wanted)?
-                } else {
-                    value
-                };
-                if let Some(wanted) = &global.declared_type
-                    && !wanted.matches(&value)
-                {
-                    return Err(fail(
-                        "XPTY0004",
-                        format!("the value supplied for ${} does not match the type {wanted}", global.name),
-                    ));
-                }
-                value
-            }
+            (Some(value), _) => match &global.declared_type {
+                Some(wanted) => self.supplied(value, &global.name, wanted).map_err(Error::about_no_document)?,
+                None => value,
+            },
             (None, Some((plan, slots))) => {
                 self.globals[index] = GlobalState::Evaluating;
                 let mut env = Env::new(*slots, self.initial.clone());

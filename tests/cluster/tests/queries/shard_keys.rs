@@ -5,7 +5,7 @@ use super::SHARDS;
 use crate::shared::{Servers, create};
 use phoenixmldb_client::documents::ReadOptions;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions, TypedValue, Variable};
-use phoenixmldb_client::{ClientError, Code, TransactionOptions};
+use phoenixmldb_client::{Client, ClientError, Code, TransactionOptions};
 use phoenixmldb_cluster_tests::metrics::scrape;
 use phoenixmldb_cluster_tests::{cli, ok, refused, until};
 use std::collections::{BTreeMap, BTreeSet};
@@ -126,6 +126,7 @@ pub(super) async fn documents_with_the_same_shard_key_share_a_shard(servers: &Se
     assert_eq!((all.items[0].text.as_str(), all.summary.shards_queried), ("100", SHARDS), "orders could be nested");
     let error = by_key("C123", "collection('nowhere')//order").await.unwrap_err();
     assert_eq!(code_and_message(&error).0, Code::ContainerNotFound, "{error}");
+    a_restricted_update_replaces_no_document_of_another_key(client).await;
     let error = by_key("", "collection('orders')//order").await.unwrap_err();
     assert_eq!(code_and_message(&error).0, Code::InvalidArgument, "{error}");
     let plan = ok(&cli(&at, &["query", "--explain", "collection('orders')/order[customerId = 'C123']"]));
@@ -217,4 +218,28 @@ pub(super) async fn two_document_types_share_a_key_and_a_unique_index(servers: &
     run("index|drop|billing|b:Customer+b:ID").clear();
     run("index|drop|billing|/*/b:ID").clear();
     assert_eq!(run("index|ls|billing"), "no indexes\n");
+}
+
+async fn a_restricted_update_replaces_no_document_of_another_key(client: &Client) {
+    let keyed = ContainerOptions { shard_key_path: "/a/@k".into(), ..ContainerOptions::default() };
+    client.create_container("accounts", keyed, false).await.unwrap();
+    let with = |key: &str| QueryOptions { shard_key: Some(key.to_owned()), ..QueryOptions::default() };
+    let put = |key: &str| format!("dbxml:put('accounts/a.xml', <a k='{key}'/>)");
+    let stored = async || client.query("string(doc('accounts/a.xml')/a/@k)").await.unwrap().items[0].text.clone();
+    client.execute_with(&put("one"), Vec::new(), with("one")).await.unwrap();
+    let error = client.execute_with(&put("two"), Vec::new(), with("two")).await.unwrap_err();
+    assert_eq!((error.code(), stored().await.as_str()), (Some(Code::DocumentExists), "one"));
+
+    let twice = client.begin(Default::default()).await.unwrap();
+    for _ in 0..2 {
+        twice.execute_with(&put("two"), Vec::new(), with("two")).await.unwrap();
+    }
+    assert_eq!(twice.commit().await.unwrap_err().code(), Some(Code::DocumentExists));
+
+    let moving = client.begin(Default::default()).await.unwrap();
+    moving.execute_with(&put("two"), Vec::new(), with("one")).await.unwrap();
+    let error = moving.execute_with(&put("one"), Vec::new(), with("one")).await.unwrap_err();
+    assert_eq!(error.code(), Some(Code::DocumentExists));
+    client.execute_with(&put("two"), Vec::new(), with("one")).await.unwrap();
+    assert_eq!(stored().await, "two");
 }

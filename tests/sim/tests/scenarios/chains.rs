@@ -56,32 +56,29 @@ async fn value(world: &World, name: &str) -> String {
     text(&coordinator(world, 1), CONTAINER, name).await.unwrap().unwrap()
 }
 
-/// Writes until the oracle has followed the shard's leader.
-async fn draw_oracle(world: &World, leader: usize) {
-    let here = coordinator(world, leader + 1);
-    while leader_at(world, GroupId::ORACLE) != leader {
-        here.put_document(put(CONTAINER, "other", "<n/>", true), LIMIT).await.unwrap();
-        sleep(Duration::from_millis(10)).await;
-    }
-}
-
 #[test]
-fn the_oracle_follows_the_leader_of_most_writes() {
-    with_counter(1, async |world, leader| {
-        let oracle = world.leader_of(GroupId::ORACLE).unwrap();
-        if leader_at(world, GroupId::ORACLE) == leader {
-            oracle.transfer_leader((leader as u64 + 1) % 3 + 1).await.unwrap();
-        }
-        sleep(Duration::from_secs(10)).await;
-        assert_ne!(leader_at(world, GroupId::ORACLE), leader, "an idle shard does not draw it");
-        tokio::time::timeout(Duration::from_secs(6), draw_oracle(world, leader)).await.unwrap();
-    });
+fn the_oracle_follows_the_leader_of_most_writes_or_of_the_only_shard() {
+    for shards in [1, 3] {
+        with_counter(shards, async |world, leader| {
+            let is_at_leader = || leader_at(world, GroupId::ORACLE) == leader;
+            if is_at_leader() {
+                world.leader_of(GroupId::ORACLE).unwrap().transfer_leader((leader as u64 + 1) % 3 + 1).await.unwrap();
+            }
+            sleep(Duration::from_secs(10)).await;
+            assert_eq!(is_at_leader(), shards == 1, "while the shards are idle");
+            let (here, begun) = (coordinator(world, leader + 1), Instant::now());
+            while world.leader_of(GroupId::ORACLE).is_none() || !is_at_leader() {
+                assert!(begun.elapsed() < Duration::from_secs(6));
+                here.put_document(put(CONTAINER, "n", "<n/>", true), LIMIT).await.unwrap();
+                sleep(Duration::from_millis(10)).await;
+            }
+        });
+    }
 }
 
 #[test]
 fn sixteen_increments_take_sixteen_entries_and_three_round_trips() {
     with_counter(1, async |world, leader| {
-        draw_oracle(world, leader).await;
         let api = Api::new(world, leader);
         by_sixteen(&api, INCREMENT, 1).await;
         delay(world);
@@ -96,7 +93,6 @@ fn sixteen_increments_take_sixteen_entries_and_three_round_trips() {
 #[test]
 fn another_node_adds_one_round_trip() {
     with_counter(1, async |world, leader| {
-        draw_oracle(world, leader).await;
         let api = Api::new(world, (leader + 1) % 3);
         by_sixteen(&api, INCREMENT, 1).await;
         delay(world);
