@@ -291,7 +291,8 @@ pub fn publish(
     publish_after(overlay, document, staged, before.as_ref(), commit_ts)
 }
 
-fn publish_after(
+/// [`publish`] for a caller that has read the newest version.
+pub fn publish_after(
     overlay: &mut Overlay<'_>,
     document: &[u8],
     staged: VersionInfo,

@@ -231,7 +231,8 @@ fn publish(
     let written = match (staged, before) {
         (Record::Put(info), before) => {
             let existed = before.is_some() || info.created_ts != Timestamp::ZERO;
-            Written { existed, created_ts: mvcc::publish(overlay, document, info, commit_ts)?.created_ts }
+            let published = mvcc::publish_after(overlay, document, info, before.as_ref(), commit_ts)?;
+            Written { existed, created_ts: published.created_ts }
         }
         // Deleting a document that does not exist writes nothing.
         (Record::Delete { .. }, None) => Written { existed: false, created_ts: Timestamp::ZERO },

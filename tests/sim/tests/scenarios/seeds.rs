@@ -11,6 +11,10 @@ use std::ops::Range;
 /// Longest pause of a client, in milliseconds. The duration of a run depends on the number of operations.
 const PAUSE_MS_MAX: u64 = 500;
 
+/// Seeds of each kind in CI. Any change to the code changes their histories, so no fixed list would keep covering every event.
+const CI_SEEDS_MIN: u64 = 4;
+const CI_SEEDS_MAX: u64 = 16;
+
 /// Seeds of each kind in a long run: as many as two slow cores finish in half an hour.
 const LONG_SEEDS: u64 = 80;
 
@@ -48,13 +52,24 @@ fn figures(report: &Report, cluster: ClusterConfig) -> Vec<(&'static str, u64)> 
     figures
 }
 
+fn missing_events(reports: &[Report], cluster: ClusterConfig) -> BTreeSet<&'static str> {
+    let counted = Vec::from_iter(reports.iter().flat_map(|report| figures(report, cluster)));
+    let has_happened = |event: &&str| counted.iter().any(|(other, count)| other == event && *count > 0);
+    counted.iter().map(|(event, _)| *event).filter(|event| !has_happened(event)).collect()
+}
+
 /// Every seed has to keep every rule, and every kind of event has to happen in some seed. `./check` runs the first seed, and
-/// CI the first `ci_seeds`. Returns the first report.
+/// CI as many as the rarer events need. Returns the first report.
 #[track_caller]
-fn check_every_rule(ci_seeds: u64, config: RunConfig) -> Report {
-    let seeds = long_run_seeds().unwrap_or(if is_ci_run() { 1..ci_seeds + 1 } else { 1..2 });
+fn check_every_rule(config: RunConfig) -> Report {
+    let seeds = long_run_seeds().unwrap_or(if is_ci_run() { 1..CI_SEEDS_MIN + 1 } else { 1..2 });
     let mut reports = Vec::new();
-    run_in_order(seeds.collect(), cores(), |seed| run(seed, config), |report| reports.push(report));
+    run_in_order(seeds.clone().collect(), cores(), |seed| run(seed, config), |report| reports.push(report));
+    for seed in seeds.end..=CI_SEEDS_MAX {
+        if is_ci_run() && !missing_events(&reports, config.cluster).is_empty() {
+            reports.push(run(seed, config));
+        }
+    }
     let ClusterConfig { nodes, shards, controllers, .. } = config.cluster;
     let flags = format!(
         "--faults {} --pause-ms {PAUSE_MS_MAX} --nodes {nodes} --shards {shards}{}",
@@ -64,10 +79,7 @@ fn check_every_rule(ci_seeds: u64, config: RunConfig) -> Report {
     let broken = reports.iter().filter(|report| !report.violations.is_empty());
     let broken = broken.map(|report| format!("./check --sim {} {flags}: {:?}", report.seed, report.violations));
     assert_eq!(Vec::from_iter(broken), [""; 0]);
-    let counted: BTreeSet<_> = reports.iter().flat_map(|report| figures(report, config.cluster)).collect();
-    for (event, _) in &counted {
-        assert!(counted.iter().any(|(other, count)| other == event && *count > 0), "no seed has any {event}");
-    }
+    assert_eq!(missing_events(&reports, config.cluster), BTreeSet::new(), "no seed has these events");
     reports.swap_remove(0)
 }
 
@@ -78,7 +90,7 @@ fn config(faults: u64, cluster: ClusterConfig) -> RunConfig {
 #[test]
 fn one_shard_keeps_every_rule_and_another_seed_has_another_history() {
     let config = config(5, ClusterConfig { shards: 1, ..ClusterConfig::default() });
-    let first = check_every_rule(6, config);
+    let first = check_every_rule(config);
     assert_eq!(run(first.seed, config), first);
     let other = run(first.seed + 1, config);
     assert_ne!(other.digest, first.digest);
@@ -87,13 +99,13 @@ fn one_shard_keeps_every_rule_and_another_seed_has_another_history() {
 
 #[test]
 fn five_nodes_keep_every_rule() {
-    check_every_rule(8, config(8, ClusterConfig { nodes: 5, controllers: true, ..ClusterConfig::default() }));
+    check_every_rule(config(8, ClusterConfig { nodes: 5, controllers: true, ..ClusterConfig::default() }));
 }
 
 #[test]
 fn three_nodes_keep_every_rule_and_a_seed_replays_identically() {
     let config = config(8, ClusterConfig { shards: 2, controllers: true, ..ClusterConfig::default() });
-    let first = check_every_rule(8, config);
+    let first = check_every_rule(config);
     assert_eq!(run(first.seed, config), first);
 }
 
