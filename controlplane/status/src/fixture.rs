@@ -248,6 +248,8 @@ pub fn query_statistics() -> ListQueryStatisticsResponse {
             max_time_us: 41_000,
             peak_memory_bytes: 64 << 10,
             conflicts: 412,
+            commits: 2_000,
+            committed_shards: 4_600,
             idle_ms: 102_000,
             ..shape("09a8b7c6d5e4f321", "replace value of node doc(?)/stock/@count with doc(?)/stock/@count - ?")
         },

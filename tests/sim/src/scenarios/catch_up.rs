@@ -2,7 +2,6 @@
 
 use super::steps::{SHORT, coordinator, eventually, put, read, replica, store_on, write};
 use crate::world::{CONTAINER, World};
-use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_raft::testing::set_apply_delay;
 use phoenixmldb_types::{GroupId, ShardId};
 use std::future::ready;
@@ -70,12 +69,9 @@ pub(super) async fn a_replica_leads_only_what_it_has_applied(world: Arc<World>) 
 
 pub(super) async fn a_learner_votes_only_after_it_has_applied_the_log(world: Arc<World>) {
     let name = store_on(&world, SHARD).await;
-    // Each pause puts a resolved timestamp into the log.
-    sleep(Duration::from_secs(2)).await;
     for _ in 0..20 {
         write(&world, &name, "<b/>").await;
     }
-    sleep(Duration::from_secs(2)).await;
     let group = GroupId::shard(SHARD);
     world.move_replicas(group, world.nodes[..4].iter().map(|node| node.replica()).collect(), &mut || 0);
     let learner = eventually(|| ready(world.running(3).unwrap().groups.get(group))).await;
@@ -85,10 +81,6 @@ pub(super) async fn a_learner_votes_only_after_it_has_applied_the_log(world: Arc
     let until = Instant::now() + 15 * SLOW_ENTRY;
     while Instant::now() < until {
         assert!(!leader.change_members(&voters).await.unwrap(), "node 4 votes with entries to apply");
-        let stale =
-            coordinator(&world, 4).get_document(CONTAINER, &name, ReadConsistency::Stale, None, true, SHORT).await;
-        let text = stale.unwrap().document.and_then(|(_, content)| content?.to_xml().ok());
-        assert_eq!(text.as_deref(), Some("<b/>"), "a stale read has gone back with the log of node 4");
         sleep(Duration::from_millis(100)).await;
     }
     set_apply_delay(&learner, Duration::ZERO);

@@ -2,11 +2,13 @@
 
 use crate::operated::{Cluster, node, nodes, operate};
 use crate::queries::{query, request};
-use crate::{LIMIT, eventually, put};
+use crate::{LIMIT, coordinator, eventually, put};
 use phoenixmldb_coordinator::ReadConsistency;
 use phoenixmldb_proto::admin::ClusterSnapshot;
+use phoenixmldb_raft::testing::set_apply_delay;
+use phoenixmldb_sim::world::CONTAINER;
 use phoenixmldb_status::{healthy, render};
-use phoenixmldb_types::{ContainerOptions, ShardKeyPath};
+use phoenixmldb_types::{ContainerOptions, GroupId, ShardId, ShardKeyPath};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -134,4 +136,30 @@ fn no_read_waits_for_a_node_that_is_known_to_be_unreachable() {
 #[test]
 fn no_read_waits_for_a_node_whose_disk_is_known_to_hang() {
     no_read_waits_after(|cluster| cluster.world.nodes[6].log.set_hanging(true));
+}
+
+#[test]
+fn a_new_replica_that_lags_leaves_stale_reads_to_the_voters() {
+    super::with_cluster(|world| async move {
+        let outside = coordinator(&world, 5);
+        let name = (0..).map(|n: u32| n.to_string()).find(|name| super::shard_of(&outside, name).0 == 0).unwrap();
+        let write = async |content| {
+            eventually(|| async { outside.put_document(put(CONTAINER, &name, content, true), LIMIT).await.ok() }).await;
+            sleep(Duration::from_secs(3)).await;
+        };
+        let group = GroupId::shard(ShardId(0));
+        write("<a/>").await;
+        world.move_replicas(group, world.nodes[..4].iter().map(|node| node.replica()).collect(), &mut || 0);
+        let learner = eventually(|| async { world.running(3).unwrap().groups.get(group) }).await;
+        // Without a control plane, nobody repeats this call, which would promote it.
+        let voters = [0, 1, 3].map(|at| world.nodes[at].peer());
+        assert!(!world.leader_of(group).unwrap().change_members(&voters).await.unwrap());
+        write("<b/>").await;
+        assert!(learner.applied() > 0);
+        set_apply_delay(&learner, Duration::from_secs(60));
+        write("<c/>").await;
+        let here = coordinator(&world, 4);
+        let found = here.get_document(CONTAINER, &name, ReadConsistency::Stale, None, true, LIMIT).await.unwrap();
+        assert_eq!(found.document.unwrap().1.unwrap().to_xml().unwrap(), "<c/>");
+    });
 }
