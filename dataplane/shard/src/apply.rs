@@ -257,9 +257,10 @@ fn restore(overlay: &mut Overlay<'_>, document: &[u8], change: &Change, dates: D
     let tombstone =
         Record::Delete { writer: Timestamp::ZERO, commit_ts: dates.version, is_expiry: *change == Change::Expire };
     match (change, newest.and_then(Record::into_put)) {
-        (Change::Put(content), _) => {
+        (Change::Put(content), before) => {
             let staged = mvcc::stage(overlay, document, content, dates.version)?;
-            mvcc::publish(overlay, document, VersionInfo { created_ts: dates.created, ..staged }, dates.version)?;
+            let staged = VersionInfo { created_ts: dates.created, ..staged };
+            mvcc::publish(overlay, document, staged, before.as_ref(), dates.version)?;
         }
         (Change::Delete | Change::Expire, Some(before)) => mvcc::delete(overlay, document, &before, &tombstone)?,
         // This is all that a purge leaves of a history.

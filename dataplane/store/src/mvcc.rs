@@ -213,7 +213,7 @@ pub fn put_after(
     commit_ts: Timestamp,
 ) -> Result<VersionInfo, KvError> {
     let staged = stage(overlay, document, content, commit_ts)?;
-    publish_after(overlay, document, staged, before, commit_ts)
+    publish(overlay, document, staged, before, commit_ts)
 }
 
 /// Whether the shard has all blocks that a write refers to, and may give them to it. `newest` is the document's newest version.
@@ -280,19 +280,8 @@ pub fn stage(
 /// Makes a staged version visible from `commit_ts` on, and returns its record. A version without metadata of its own
 /// takes over the metadata of the version before.
 ///
-/// The caller has checked that the document has no version at or above `commit_ts`.
+/// `before` is the document's newest version. The caller has checked that it is older than `commit_ts`.
 pub fn publish(
-    overlay: &mut Overlay<'_>,
-    document: &[u8],
-    staged: VersionInfo,
-    commit_ts: Timestamp,
-) -> Result<VersionInfo, KvError> {
-    let before = record_at(overlay, document, Timestamp::MAX)?.and_then(Record::into_put);
-    publish_after(overlay, document, staged, before.as_ref(), commit_ts)
-}
-
-/// [`publish`] for a caller that has read the newest version.
-pub fn publish_after(
     overlay: &mut Overlay<'_>,
     document: &[u8],
     staged: VersionInfo,

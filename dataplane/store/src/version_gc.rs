@@ -392,7 +392,7 @@ mod tests {
         write(&kv, 0, true, 10);
         change(&kv, |overlay| {
             let first = mvcc::record_at(overlay, &key(0), Timestamp(10)).unwrap().and_then(Record::into_put).unwrap();
-            mvcc::publish(overlay, &key(0), first, Timestamp(20)).unwrap();
+            mvcc::publish(overlay, &key(0), first.clone(), Some(&first), Timestamp(20)).unwrap();
         });
         assert_eq!(collect(&kv, 30, (10, 10), 10), 1);
         assert_eq!(read(&kv, 0, 30), Some("<v10/>".into()));

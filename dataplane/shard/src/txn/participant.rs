@@ -231,7 +231,7 @@ fn publish(
     let written = match (staged, before) {
         (Record::Put(info), before) => {
             let existed = before.is_some() || info.created_ts != Timestamp::ZERO;
-            let published = mvcc::publish_after(overlay, document, info, before.as_ref(), commit_ts)?;
+            let published = mvcc::publish(overlay, document, info, before.as_ref(), commit_ts)?;
             Written { existed, created_ts: published.created_ts }
         }
         // Deleting a document that does not exist writes nothing.

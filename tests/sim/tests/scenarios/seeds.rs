@@ -65,10 +65,11 @@ fn check_every_rule(config: RunConfig) -> Report {
     let seeds = long_run_seeds().unwrap_or(if is_ci_run() { 1..CI_SEEDS_MIN + 1 } else { 1..2 });
     let mut reports = Vec::new();
     run_in_order(seeds.clone().collect(), cores(), |seed| run(seed, config), |report| reports.push(report));
-    for seed in seeds.end..=CI_SEEDS_MAX {
-        if is_ci_run() && !missing_events(&reports, config.cluster).is_empty() {
-            reports.push(run(seed, config));
+    for further in Vec::from_iter(seeds.end..=CI_SEEDS_MAX).chunks(cores()) {
+        if !is_ci_run() || missing_events(&reports, config.cluster).is_empty() {
+            break;
         }
+        run_in_order(further.to_vec(), cores(), |seed| run(seed, config), |report| reports.push(report));
     }
     let ClusterConfig { nodes, shards, controllers, .. } = config.cluster;
     let flags = format!(
