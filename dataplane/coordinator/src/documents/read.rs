@@ -195,6 +195,11 @@ impl Coordinator {
         let (entry, served) = self.directory_entry(document, read, deadline).await?;
         let Some(entry) = entry else { return Ok(ReadAnswer { document: None, served }) };
         let answer = self.read_at_hash(entry.hash, document, read, content, deadline).await?;
+        // A transaction that reads ahead may see the entry at its snapshot, and the document after it has been deleted.
+        if answer.document.is_none() && self.read_log(read).is_some_and(|log| log.ahead_of().is_some()) {
+            let (container, document) = (document.container.name.to_string(), document.name.to_string());
+            return Err(CoordinatorError::TransactionConflict { container, document, winner: None, version: 0 });
+        }
         // After a loss of data, entries outlive their documents until the directory is repaired.
         if answer.document.is_none() && self.router().map()?.shards.timeline() == 0 {
             return Err(self.error_of_dangling_entry(document).await);

@@ -136,7 +136,8 @@ impl ForwardingRpc {
         };
         let update = ForwardedUpdate {
             begin: begin_request(attempt).encode_to_vec().into(),
-            needs_replay: attempt.script.needs_replay,
+            // The leader cannot tell a write ID of this node from one of the client.
+            needs_replay: attempt.may_skip(),
         };
         let invocation = context.invocation.as_deref().map(invocation_to_wire);
         let forwarded = ForwardedRequest { update: Some(update), invocation, ..envelope(&context, EXECUTE, request) };
