@@ -1,4 +1,4 @@
-"""What both benchmarks need: their command line, CPU clocks and the check of an answer."""
+"""What the benchmarks need: their command line, CPU clocks and the check of an answer."""
 
 import argparse
 import contextlib
@@ -50,15 +50,15 @@ def tree_cpu_s(pids: Iterable[int]) -> float:
     return total
 
 
-def settle(pids: list[int], idle_share: float) -> None:
+def settle(pids: list[int], idle_share: float, max_s: float = SETTLING_MAX_S) -> None:
     """Waits until the servers use less than this share of a core, so that no request is charged for the load."""
-    deadline = time.monotonic() + SETTLING_MAX_S
+    deadline = time.monotonic() + max_s
     while time.monotonic() < deadline:
         before = tree_cpu_s(pids)
         time.sleep(SETTLING_WINDOW_S)
         if tree_cpu_s(pids) - before < idle_share * SETTLING_WINDOW_S:
             return
-    say(f"warning: the servers are still busy {SETTLING_MAX_S} s after the load, which raises the first figures")
+    say(f"warning: the servers are still busy {max_s} s after the load, which raises the first figures")
 
 
 def whole_number(least: int, most: int) -> Callable[[str], int]:
@@ -81,7 +81,7 @@ def _seconds(text: str) -> float:
     raise argparse.ArgumentTypeError(f"'{text}' is not a number of seconds from 0.1 to 600")
 
 
-def _binaries(text: str) -> Path:
+def binaries(text: str) -> Path:
     for name in ("phoenixmldb-server", "phoenixmldb-cluster"):
         if not Path(text, name).is_file():
             raise argparse.ArgumentTypeError(f"there is no {name} in {text}")
@@ -92,7 +92,7 @@ def command_line(name: str, description: str | None, seconds: float) -> argparse
     parser = argparse.ArgumentParser(
         f"tests/bench/shop/run {name}", description=description, formatter_class=argparse.ArgumentDefaultsHelpFormatter
     )
-    parser.add_argument("binaries", type=_binaries, help="the directory with the shipped binaries")
+    parser.add_argument("binaries", type=binaries, help="the directory with the shipped binaries")
     parser.add_argument("--seconds", type=_seconds, default=seconds, help="length of one measurement")
     return parser
 

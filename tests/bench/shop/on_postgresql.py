@@ -33,13 +33,13 @@ def programs() -> Path:
     return newest.parent
 
 
-def _connect(port: int) -> psycopg.Connection[tuple[Any, ...]]:
+def connect(port: int) -> psycopg.Connection[tuple[Any, ...]]:
     return psycopg.connect(host="127.0.0.1", port=port, user="bench", dbname="postgres", autocommit=True)
 
 
 class PostgreSqlSession:
     def __init__(self, port: int) -> None:
-        self._connection = _connect(port)
+        self._connection = connect(port)
         # This is snapshot isolation, as in the other two systems.
         self._connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
 
@@ -90,9 +90,9 @@ class PostgreSqlSession:
         self._connection.close()
 
 
-def _accepts(port: int) -> bool:
+def accepts(port: int) -> bool:
     try:
-        _connect(port).close()
+        connect(port).close()
     except psycopg.OperationalError:
         return False
     return True
@@ -121,11 +121,11 @@ def start(nodes: int) -> Iterator[Servers]:
             if (created := subprocess.run(create, capture_output=True, text=True, check=False, **options)).returncode:
                 raise BenchmarkError(f"{create[0]} has failed: {created.stderr}")
             command = [f"{tools}/postgres", "-D", data, f"--port={port}", *settings]
-            is_ready = functools.partial(_accepts, port)
+            is_ready = functools.partial(accepts, port)
             # SIGQUIT skips the checkpoint, but still ends the children.
             server = peer_process(command, home / f"{port}.log", is_ready, signal.SIGQUIT, **options)
             pids.append(stack.enter_context(server))
-        with _connect(ports[0]) as connection:
+        with connect(ports[0]) as connection:
             standbys = "select from pg_stat_replication where sync_state = 'quorum'"
             wait_until(lambda: connection.execute(standbys).rowcount == nodes - 1, "the standbys of PostgreSQL")
         yield Servers(pids, functools.partial(PostgreSqlSession, ports[0]))
