@@ -621,8 +621,8 @@ def measure_vectors(
         systems[POSTGRESQL] = lambda at: column(peer, sql, literals[at])
     figures, answers = measure(systems, options, [ours])
     if options.profile:
-        value = f"xs:base64Binary('{packed(searches[-1])}')" if options.form == "base64" else literals[-1]
-        say(f"profile of {count} vectors, {case.name}:\n{ours.profile(query, f'q:={value}')}")
+        binding = f"q:=xs:base64Binary('{packed(searches[-1])}')"
+        say(f"profile of {count} vectors, {case.name}:\n{ours.profile(query, binding)}")
 
     similarities = vectors.similarities(searches, count, case.percent)
     for name, lists in answers.items():
