@@ -46,7 +46,9 @@ mod writer;
 mod segment_test;
 
 pub use conditions::ColumnCondition;
-pub use evaluate::{Batch, Evaluation, ResultRow, SearchedPath, SegmentEvaluation, TextMatch, TextMatches, TextSource};
+pub use evaluate::{
+    Batch, DocumentSource, Evaluation, ResultRow, SearchedPath, SegmentEvaluation, TextMatch, TextMatches,
+};
 pub use merge::MergeSource;
 pub use reassembly::{Reassembly, are_equal};
 pub use segment::{Decode, DecodedPart, PartKey, PartSource, Segment};

@@ -5,13 +5,13 @@ use crate::access::index_order::{Chosen, Patience};
 use crate::access::learner::Learner;
 use crate::access::ordered_shards::OrderedShards;
 use crate::access::scan::{Scan, Scanned};
-use crate::access::{projection, word_positions};
+use crate::access::{index_order, nearest, projection, word_positions};
 use crate::cache::word_positions::PositionsEntry;
 use crate::error::Result;
 use crate::error::lacks_memory;
 use crate::fragment::{Access, AccessObserver};
 use crate::limits::SELECTED_DOCUMENTS_MIN;
-use crate::operators::aggregate::{aggregate, distinct, partial_groups};
+use crate::operators::aggregate::{accumulate, aggregate, distinct, partial_groups};
 use crate::operators::columnar::over_columns;
 use crate::operators::join::JoinedContainers;
 use crate::operators::projected::{Outcome, Reducer};
@@ -26,7 +26,7 @@ use crate::shard_run::ShardRun;
 use crate::survey::Survey;
 use phoenixmldb_protocol::transport::{Output, PathCost};
 use phoenixmldb_types::DocumentName;
-use phoenixmldb_xdm::Atomic;
+use phoenixmldb_xdm::{Atomic, Sequence};
 use phoenixmldb_xquery::distribute::{Needs, Reduction, Runner};
 use tokio::time::Instant;
 
@@ -45,7 +45,7 @@ pub(crate) fn execute(
         run.task.checkpoint()?;
         let survey = Survey::of(run, &declined)?;
         let path = survey.bids.lowest().path;
-        if path != AccessPath::Postings(Postings::InOrder) {
+        if !matches!(path, AccessPath::Postings(Postings::InOrder) | AccessPath::Vectors) {
             ordered.withdraw(run.reader);
         }
         run.summary.borrow_mut().found_by = survey.describe(run, path);
@@ -83,7 +83,10 @@ fn estimate(run: &ShardRun<'_>, survey: &Survey<'_>) -> Result<()> {
     let (all, _) = run.reader.count()?;
     let mut summary = run.summary.borrow_mut();
     let chosen = survey.bids.lowest();
-    if chosen.path == AccessPath::Postings(Postings::InOrder) {
+    if matches!(
+        chosen.path,
+        AccessPath::Postings(Postings::InOrder) | AccessPath::Vectors | AccessPath::Words(Words::Terms)
+    ) {
         summary.expected_documents = Some(all.min(chosen.cost.0));
     } else if chosen.path != AccessPath::Columns {
         summary.expected_documents = Some(survey.candidates.count().map_or(all, |named| all.min(named as u64)));
@@ -135,7 +138,7 @@ fn follow<'a>(
     joined: &JoinedContainers,
     ordered: &OrderedShards,
 ) -> Result<Outcome> {
-    let Survey { bids, candidates, projection, positions, indexed, unchecked } = survey;
+    let Survey { bids, candidates, projection, positions, indexed, unchecked, nearest, suggested } = survey;
     Ok(match path {
         AccessPath::Names => match run.fragment.plan.needs {
             Needs::Number(counting) if run.request().aggregate => {
@@ -145,7 +148,7 @@ fn follow<'a>(
             }
             _ => Outcome::Answered(evaluate(run, Scanned::default(), joined)?),
         },
-        AccessPath::Columns => over_columns(run, joined)?,
+        AccessPath::Columns => over_columns(run, None, joined)?,
         AccessPath::Blocks(Blocks::Projected) => {
             let Some(projected) = run.fragment.projected() else { return Ok(Outcome::Declined) };
             run.task.recruit();
@@ -184,13 +187,24 @@ fn follow<'a>(
             Some(search) => over_text_index(run, &search, &candidates, joined)?,
             None => Outcome::Declined,
         },
+        AccessPath::Words(Words::Terms) => {
+            let Some(words) = suggested else { return Ok(Outcome::Declined) };
+            let Some((counts, others)) = words.count(run)? else { return Ok(Outcome::Declined) };
+            let mut partial =
+                if others.is_empty() { Vec::new() } else { evaluate(run, Scanned::named(others), joined)? };
+            accumulate(run, &mut partial, &Sequence::string(counts.to_string()))?;
+            Outcome::Answered(partial)
+        }
+        AccessPath::Vectors => {
+            let Some(wanted) = nearest else { return Ok(Outcome::Declined) };
+            let chosen = ordered.choose(run, &|readers, _| nearest::walk(run, readers, wanted))?;
+            chosen.map_or(Ok(Outcome::Declined), |chosen| over_chosen(run, chosen, joined))?
+        }
         AccessPath::Postings(Postings::InOrder) => {
             let patience =
                 if bids.cost_of(AccessPath::Columns).is_some() { Patience::BesideColumns } else { Patience::Full };
-            match ordered.choose(run, patience)? {
-                Some(chosen) => over_chosen(run, chosen, joined)?,
-                None => Outcome::Declined,
-            }
+            let chosen = ordered.choose(run, &|readers, ranked| index_order::walk(run, readers, patience, ranked))?;
+            chosen.map_or(Ok(Outcome::Declined), |chosen| over_chosen(run, chosen, joined))?
         }
         AccessPath::Blocks(Blocks::Whole) => {
             run.task.recruit();
@@ -236,11 +250,7 @@ fn over_candidates(run: &ShardRun<'_>, names: Vec<DocumentName>, joined: &Joined
 }
 
 /// Evaluates the fragment over the trees of documents.
-pub(crate) fn evaluate<'a>(
-    run: &'a ShardRun<'a>,
-    documents: Scanned<'a>,
-    joined: &JoinedContainers,
-) -> Result<Vec<Atomic>> {
+fn evaluate<'a>(run: &'a ShardRun<'a>, documents: Scanned<'a>, joined: &JoinedContainers) -> Result<Vec<Atomic>> {
     let sides = joined.sides(run)?;
     // Each shard has its own sides of a join.
     let short = run.short().filter(|_| sides.containers.is_empty());

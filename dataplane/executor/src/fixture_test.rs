@@ -123,7 +123,7 @@ impl Replica {
             key: *key,
             since: 0,
             of_metadata: definition.is_of_metadata(),
-            is_segmented: definition.has_word_positions(),
+            is_segmented: definition.has_segments(),
         };
         let indexes = added.iter().map(listed).collect();
         let list = IndexList { container: PLACE.1, version: 0, indexes, dropped: Vec::new() };
@@ -156,7 +156,7 @@ impl Replica {
     pub(crate) fn segment_updates(&self) -> Vec<ShardCommand> {
         let view = self.kv.snapshot();
         let step = |index| {
-            SegmentSource { view: &*view, shard: PLACE.0, container: PLACE.1, contents: SegmentContents::Words(index) }
+            SegmentSource { view: &*view, shard: PLACE.0, container: PLACE.1, contents: SegmentContents::Index(index) }
                 .next_step(true)
                 .unwrap()
         };

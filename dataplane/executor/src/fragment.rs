@@ -3,6 +3,7 @@
 use crate::cache::value_keys::{ValueSource, accepted_keys};
 use crate::error::{Result, query_error};
 use crate::key_ranges::KeyRanges;
+use crate::vectors::Probe;
 use phoenixmldb_protocol::cluster_access::ClusterAccess;
 use phoenixmldb_protocol::indexing::compound::CompoundLookup;
 use phoenixmldb_protocol::indexing::indexer::compared_name;
@@ -15,13 +16,13 @@ use phoenixmldb_store::posting::{self, Group, Mark, Posting};
 use phoenixmldb_store::projector::KeptName;
 use phoenixmldb_types::{ContainerId, DeclaredIndex, IndexKey, ShardId};
 use phoenixmldb_xdm::{Atomic, Item, QName, Sequence, ValueRange, size};
+use phoenixmldb_xquery::distribute::columnar::ColumnSearch;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::projection::{Projected, Run};
 use phoenixmldb_xquery::distribute::text_search::BoundSearch;
 use phoenixmldb_xquery::distribute::typed_values::{ANY_ELEMENT, ComparedAs};
 use phoenixmldb_xquery::distribute::value_order::ValueOrder;
 use phoenixmldb_xquery::distribute::{FragmentPlan, Needs, Reduction};
-use phoenixmldb_xquery::fulltext::inverted::WordQuery;
 use std::ops::Range;
 use std::slice::from_ref;
 use std::sync::{Arc, OnceLock};
@@ -200,6 +201,21 @@ pub(crate) fn plan_of(request: &FragmentRequest, coordinator: Option<&dyn Cluste
     plan.map_err(query_error)
 }
 
+/// The searches of a plan, which the first shard of a request binds.
+pub(crate) type BoundSearches = OnceLock<Vec<Option<ColumnSearch>>>;
+
+/// A search that a vector index serves, with the values of one request.
+pub(crate) struct IndexedNearest {
+    pub(crate) index: DeclaredIndex,
+    /// How many items are wanted.
+    pub(crate) items: u64,
+    pub(crate) probe: Arc<Probe>,
+    pub(crate) candidates: Option<usize>,
+    pub(crate) minimum: Option<f64>,
+    /// Those of the filter.
+    pub(crate) searches: BoundSearches,
+}
+
 pub(crate) struct BoundFragment {
     pub(crate) plan: Arc<FragmentPlan>,
     pub(crate) variables: Vec<(QName, Sequence)>,
@@ -209,7 +225,8 @@ pub(crate) struct BoundFragment {
     value_conditions: OnceLock<Vec<ValueCondition>>,
     /// Computed by the first shard that needs it.
     pub(crate) bound_search: OnceLock<Option<BoundSearch>>,
-    pub(crate) word_queries: OnceLock<Vec<Option<WordQuery>>>,
+    pub(crate) column_searches: BoundSearches,
+    pub(crate) nearest: OnceLock<Option<IndexedNearest>>,
     pub(crate) ordering_index: Option<DeclaredIndex>,
     /// If the ordering index is compound: the group that has all documents of the result.
     pub(crate) ordered_group: Option<Group>,
@@ -245,7 +262,8 @@ impl BoundFragment {
             },
             value_conditions: OnceLock::new(),
             bound_search: OnceLock::new(),
-            word_queries: OnceLock::new(),
+            column_searches: OnceLock::new(),
+            nearest: OnceLock::new(),
             ordering_index: match compound {
                 Some(lookup) if ordered_group.is_some() => Some(lookup.index),
                 Some(_) | None => order.and_then(|order| ordering_index(indexes, order)).cloned(),

@@ -12,16 +12,17 @@
 //! | `survey`, `plan` | ask the access paths for their costs, and choose the lowest |
 //! | `phantoms` | finds the changes that invalidate the queries of a serializable transaction |
 //! | `operators/` | aggregates, top-N, distinct values, joins, and writing results |
-//! | `access/` | the access paths: scan, index lookup, index order, columns, cached values, projection, word positions, text index |
+//! | `access/` | the access paths: scan, index lookup, index order, columns, cached values, projection, word positions, text and vector indexes |
 //! | `fragment`, `shard_run` | what all shards of a request share, and the state of one shard's run |
 //! | `replica/` | reads documents at a timestamp, and knows what has changed in a replica |
 //! | `cache/` | what queries reuse: documents, counts, values, columns, projections, word positions, outlines |
-//! | `indexing/` | computes postings and the segments of text indexes and columns from stored documents |
+//! | `indexing/` | computes postings and the segments of text indexes, vector indexes and columns from stored documents |
 //! | `schedule/` | threads, admission and backpressure |
 //! | `scale` | lowers thresholds and cache sizes for tests |
 //! | `error` | the errors of a fragment, as the coordinator receives them |
 //! | `key_ranges` | the keys that a condition accepts, in an index or in cached values |
 //! | `metrics` | counts the work of fragments and scans |
+//! | `vectors/` | rounds vectors to the rows of an index, and scans them |
 //! | `tuples` | runs a query over documents, and takes the tuples of its result apart |
 //!
 //! The crate knows neither the network nor Raft, and reads through the `Kv` trait. Its caller makes a replica ready for
@@ -49,6 +50,7 @@ mod schedule;
 mod shard_run;
 mod survey;
 mod tuples;
+mod vectors;
 
 #[cfg(test)]
 mod columns_test;
@@ -68,6 +70,8 @@ mod index_order_test;
 mod json_test;
 #[cfg(test)]
 mod large_test;
+#[cfg(test)]
+mod nearest_test;
 #[cfg(test)]
 mod projection_test;
 #[cfg(test)]

@@ -368,3 +368,28 @@ pub const FRAGMENT_HISTORIES_BYTES: u64 = 1 << 20;
 
 /// Memory for those of one fragment, in bytes: with its key and its place in the cache.
 pub const FRAGMENT_HISTORY_BYTES: u64 = 160;
+
+/// Memory of decoded documents for each byte of the names of segments, of their texts, and of their shared documents, in bytes.
+/// A document takes some dozen bytes in each.
+pub const DECODED_PER_SEGMENT_TABLE_BYTES: u64 = 8;
+
+/// Expected size of one of these tables, in bytes.
+pub const SEGMENT_TABLE_BYTES: u64 = 8 << 10;
+
+/// Memory for the rows of vector indexes for each byte of decoded documents, in bytes: a quarter of the spare memory. Every search
+/// reads all rows, so those that do not fit are read from the disk each time.
+pub const VECTORS_PER_DECODED_BYTES: u64 = 2;
+
+/// Rows of a vector index that are worth another thread, in bytes: scanning them takes a few times as long as waking it.
+pub const SCANNED_BYTES_PER_THREAD_MIN: usize = 2 << 20;
+
+/// Documents that a vector search reads in vain before the columns evaluate its filter for all, in documents: half a millisecond.
+pub const REJECTED_NEIGHBORS_MIN: usize = 16;
+
+/// Size of the documents for which the thresholds in documents are meant, in bytes of text. Reading any document costs about as
+/// much as decoding so much.
+pub const SMALL_DOCUMENT_BYTES: u64 = 2 << 10;
+
+/// Hits of a search that a shard reads although columns could evaluate them, in small documents: scoring one takes as long as
+/// opening the columns.
+pub const SEARCHED_DOCUMENTS_MIN: usize = 2;

@@ -7,6 +7,7 @@
 //! |---|---|---|
 //! | `Names` | the documents; nothing for a count | yes |
 //! | `Words` | the occurrences of the terms | yes |
+//! | `Vectors` | the vectors that pass the filter | no: the fragment runs over the nearest |
 //! | `Postings` | the candidates | no: the fragment runs over them |
 //! | `Columns` | the nodes on the paths that the fragment reads | yes, apart from undecided documents |
 //! | `Blocks` | the bytes of the documents that are not cached | yes |
@@ -22,6 +23,8 @@ pub(crate) enum AccessPath {
     Names,
     /// Answers a full-text search from the positions of its words.
     Words(Words),
+    /// Reads the documents whose vectors may be the nearest.
+    Vectors,
     /// Reads the documents that indexes or cached values name.
     Postings(Postings),
     /// Evaluates the fragment on columns, and reads the documents that they select or cannot decide.
@@ -35,6 +38,8 @@ pub(crate) enum Words {
     /// They are built first if necessary.
     Cached,
     Indexed,
+    /// Only the terms of an index, for suggestions.
+    Terms,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -51,6 +51,44 @@ fn a_search_reads_only_the_documents_of_its_result() {
     }
 }
 
+/// The first hits by the scores of two fields and a value.
+fn weighted(items: u32, search: &str, value: &str, result: &str) -> String {
+    let score = |field: &str| format!("ft:relevance($a/{field}, '40 200 9 4', (), '{search}')");
+    let key = format!("3 * {} + {} + {value}", score("t"), score("b"));
+    first(items, &format!("for $a in $D/a[ft:contains(b, '{search}')]"), &[(&key, "descending")], result)
+}
+
+#[test]
+fn a_ranking_by_an_expression_reads_only_its_winners() {
+    let replica = articles(&["b as text", "t as text"]).with_columns();
+    let expected =
+        |found: &str, documents| (found.to_owned(), "columns and the index b and the index t".to_owned(), documents);
+    assert_eq!(
+        cost(&replica, &weighted(2, "red OR 20", "0", "$a/t/xs:integer(.)")),
+        expected("20 of 0020;0 of 0000;", 2)
+    );
+    let recent = weighted(2, "red", "$a/t div 10", "$a/t");
+    assert_eq!(cost(&replica, &recent), expected("<t>290</t> of 0290;<t>280</t> of 0280;", 2));
+}
+
+const SUGGESTIONS: &str = "ft:word-counts($D/a/b, 'R')";
+
+#[test]
+fn suggestions_come_from_the_terms_and_forget_deleted_documents() {
+    let mut replica = articles(&["b as text"]);
+    assert_eq!(cost(&replica, SUGGESTIONS), ("red\t30\n".to_owned(), INDEX.to_owned(), 0));
+    let long = "r".repeat(100);
+    replica.write(1, Some(&format!("<a><b>Rose rose {long}</b><x><b>rust</b></x></a>")));
+    replica.write(0, None);
+    for _ in 0..2 {
+        assert_eq!(cost(&replica, SUGGESTIONS), (format!("red\t29\nrose\t1\n{long}\t1\n"), INDEX.to_owned(), 1));
+        replica.update_segments();
+    }
+    replica.write(1, None);
+    replica.update_segments();
+    assert_eq!(cost(&replica, SUGGESTIONS), ("red\t29\n".to_owned(), INDEX.to_owned(), 0));
+}
+
 #[test]
 fn a_write_costs_the_next_search_one_document() {
     for indexes in [&[][..], &["b as text"]] {

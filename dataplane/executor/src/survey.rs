@@ -6,12 +6,14 @@
 use crate::access::cached_values::{self, Unchecked};
 use crate::access::candidates::Candidates;
 use crate::access::projection::{self, ProjectionLookup};
+use crate::access::suggestions::IndexedWords;
 use crate::access::text_matches::IndexedSearch;
 use crate::access::word_positions::{self, PositionsLookup};
 use crate::access::{columns, index_lookup, index_order};
 use crate::error::Result;
-use crate::fragment::IndexCondition;
-use crate::limits::{POSTINGS_READ_MAX, SELECTED_DOCUMENTS_MIN};
+use crate::fragment::{IndexCondition, IndexedNearest};
+use crate::limits::POSTINGS_READ_MAX;
+use crate::operators::columnar::is_reduced;
 use crate::plan::{AccessPath, Bids, Blocks, Cost, Postings, ProjectionState, ShardSize, Words};
 use crate::replica::reader::View;
 use crate::shard_run::ShardRun;
@@ -31,6 +33,8 @@ pub(crate) struct Survey<'a> {
     pub(crate) positions: Option<PositionsLookup<'a>>,
     pub(crate) indexed: Option<IndexedSearch<'a>>,
     pub(crate) unchecked: Unchecked<'a>,
+    pub(crate) nearest: Option<&'a IndexedNearest>,
+    pub(crate) suggested: Option<IndexedWords<'a>>,
 }
 
 struct Surveyor<'s, 'a> {
@@ -52,16 +56,33 @@ impl Surveyor<'_, '_> {
         !self.declined.contains(&path)
     }
 
+    /// As [`Cost::least`], for documents of the size that the shard has.
+    fn few_documents(&self) -> Result<Cost> {
+        Ok(Cost(columns::in_own_documents(self.run, Cost::least().candidates_max())?.max(1) as u64))
+    }
+
     fn list_candidates(&mut self, most: usize) -> Result<()> {
         index_lookup::narrow(self.run, &self.view, &self.conditions, most, &mut self.found.candidates)
     }
 
+    fn ask_vectors(&mut self) -> bool {
+        self.found.nearest = IndexedNearest::look_up(self.run).filter(|_| self.may_bid(AccessPath::Vectors));
+        self.found.nearest.inspect(|nearest| self.found.bids.place(AccessPath::Vectors, Cost(nearest.items))).is_some()
+    }
+
     fn ask_words(&mut self) -> Result<bool> {
         let run = self.run;
+        self.found.suggested = IndexedWords::look_up(run).filter(|_| self.may_bid(AccessPath::Words(Words::Terms)));
+        if self.found.suggested.is_some() {
+            self.found.bids.place(AccessPath::Words(Words::Terms), Cost::NOTHING);
+            return Ok(true);
+        }
         // An estimate wants the number of candidates.
         let may_use_index = self.may_bid(AccessPath::Words(Words::Indexed)) && !run.is_estimate();
         if let Some(search) = may_use_index.then(|| IndexedSearch::look_up(run)).flatten() {
-            self.found.bids.place(AccessPath::Words(Words::Indexed), Cost(Cost::least().0 + 1));
+            // Fewer candidates are worth reading if they are large.
+            let cost = if self.conditions.len() > 1 { self.few_documents()? } else { Cost::least() };
+            self.found.bids.place(AccessPath::Words(Words::Indexed), Cost(cost.0 + 1));
             // Other conditions may be more selective than the search.
             self.conditions.retain(|condition| condition.index.key != search.index.key);
             self.found.indexed = Some(search);
@@ -106,7 +127,9 @@ impl Surveyor<'_, '_> {
         if !is_wanted || columns::journal(run, &self.view)?.is_none() {
             return Ok(false);
         }
-        let cost = Cost(columns::cost_in_documents(run, SELECTED_DOCUMENTS_MIN)? as u64);
+        let spares_documents = is_reduced(run) && self.found.bids.cost_of(WALK).is_none();
+        let least = if spares_documents { self.few_documents()? } else { Cost::least() };
+        let cost = least.max(Cost(columns::cost_in_documents(run, 0)? as u64));
         self.found.bids.place(AccessPath::Columns, cost);
         if self.found.bids.lowest().path == WALK {
             self.conditions.retain(|condition| !index_order::follows_bounds(run, condition));
@@ -159,7 +182,7 @@ impl<'a> Survey<'a> {
         }
         let conditions = run.fragment.index_conditions.iter().collect();
         let mut surveyor = Surveyor { run, view: run.reader.view()?, declined, conditions, found };
-        if !(surveyor.ask_words()? || surveyor.ask_walk()? || surveyor.ask_columns()?) {
+        if !(surveyor.ask_vectors() || surveyor.ask_words()? || surveyor.ask_walk()? || surveyor.ask_columns()?) {
             surveyor.ask_blocks()?;
         }
         let mut found = surveyor.found;
@@ -176,6 +199,8 @@ impl<'a> Survey<'a> {
             AccessPath::Names => "document names only".to_owned(),
             AccessPath::Words(Words::Cached) => "cached word positions".to_owned(),
             AccessPath::Words(Words::Indexed) => self.indexed.iter().map(|search| named(search.index)).collect(),
+            AccessPath::Words(Words::Terms) => self.suggested.iter().map(|words| named(&words.index)).collect(),
+            AccessPath::Vectors => self.nearest.iter().map(|nearest| named(&nearest.index)).collect(),
             AccessPath::Postings(Postings::All) => self.candidates.found_by(),
             WALK => run.fragment.ordering_index.iter().map(named).collect(),
             AccessPath::Columns => "columns".to_owned(),

@@ -573,6 +573,10 @@ pub const COLUMN_DOCUMENTS_MIN: usize = 256;
 /// Size from which fewer documents get columns too, in bytes of text: reading it takes about ten milliseconds.
 pub const COLUMN_TEXT_BYTES_MIN: u64 = 4 << 20;
 
+/// The same for any number of documents with a text index, in bytes of text: scoring it without columns takes milliseconds, and each
+/// write is tokenized anyway.
+pub const COLUMN_SEARCHED_BYTES_MIN: u64 = 64 << 10;
+
 /// Fewest documents that get columns by their size, in documents: each write to fewer would replace much of a segment.
 pub const COLUMN_LARGE_DOCUMENTS_MIN: u64 = 16;
 

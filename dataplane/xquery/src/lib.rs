@@ -37,6 +37,7 @@ pub mod shards;
 mod stack;
 pub mod survey;
 pub mod syntax;
+pub mod vectors;
 pub mod web;
 pub mod web_response;
 pub mod xslt;

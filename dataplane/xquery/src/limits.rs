@@ -278,3 +278,19 @@ pub const SUBSTITUTED_LITERALS_MAX: usize = 64;
 
 /// Longest number that may become a variable, in characters: every such number is valid.
 pub const SUBSTITUTED_NUMBER_CHARS_MAX: usize = 18;
+
+/// Numbers of a vector, in numbers: the largest embeddings in common use have 4,096.
+pub const VECTOR_DIMENSIONS_MAX: usize = 4_096;
+
+/// Different words with one prefix that `ft:words` counts, in words: each shard sends all of its own, in about a megabyte.
+pub(crate) const SUGGESTED_WORDS_MAX: usize = 100_000;
+
+/// Words that `ft:words` returns without a limit, in words: what fits below a search box.
+pub(crate) const SUGGESTIONS_DEFAULT: usize = 10;
+
+/// Last position of a page of search results up to which all earlier results are evaluated in order to count them, in tuples.
+/// The alternative is to evaluate those of all hits.
+pub(crate) const EVALUATED_TUPLES_MAX: u64 = 1_000;
+
+/// Documents that the uses of a variable share, in bytes: fetching more takes longer than a request for each use.
+pub(crate) const SHARED_BYTES_MAX: u64 = 4 << 20;

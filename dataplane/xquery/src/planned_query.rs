@@ -296,7 +296,8 @@ impl OperatorTree {
                     }
                     Mode::Partial(_, remote) => ("partial aggregate", remote.as_ref()),
                     Mode::Page(page) => {
-                        (if page.order.is_empty() { "page" } else { "sorted page" }, page.remote.as_ref())
+                        let remote = page.tuple_remote.as_ref().or(page.remote.as_ref());
+                        (if page.order.is_empty() { "page" } else { "sorted page" }, remote)
                     }
                 };
                 self.operator(what, &scan.access, remote, depth);

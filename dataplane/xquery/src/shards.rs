@@ -4,6 +4,7 @@
 //! result from selected documents.
 
 use crate::fragment::{Fragment, KeyPath};
+use crate::fulltext::box_options::BoxOptions;
 use phoenixmldb_xdm::axes::{Axis, walk};
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Atomic, Node, NodeKind, QName, Str, Tree};
@@ -23,6 +24,15 @@ pub struct ShardRequest {
     /// The equalities by which the fragment joins its only other collection. If one compares shard keys, a shard needs only some of
     /// that collection's documents.
     pub key_joins: Vec<KeyJoin>,
+}
+
+impl ShardRequest {
+    /// Whether it has a search with the option `any-word`.
+    #[must_use]
+    pub fn matches_any_word(&self) -> bool {
+        let values = self.variables.iter().flat_map(|(_, values)| values).filter_map(Atomic::as_text).map(Str::as_str);
+        values.chain(self.fragment.iter().map(|fragment| fragment.text.as_str())).any(BoxOptions::has_any_word)
+    }
 }
 
 /// An equality between the documents of a fragment and those of a collection.
@@ -166,6 +176,11 @@ pub trait Shards {
     /// A low estimate of the number of documents that [`Self::select`] would give, for which none is read.
     fn expected_matches(&self, _request: &ShardRequest) -> u64 {
         0
+    }
+
+    /// Whether the fragment has a search that a text index answers without the documents.
+    fn searches_index(&self, _request: &ShardRequest) -> bool {
+        false
     }
 
     /// The size of a collection in bytes, if it is known.

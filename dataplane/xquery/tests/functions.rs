@@ -61,7 +61,9 @@ const WEB: &str =
     "cookie 2 3, create-url 2 3, decode-url 1, encode-url 1, error 2, redirect 1 2 3, response-header 0 1 2 3";
 const FULL_TEXT: &str = "contains 2 3, is-stop-word 1 2, mark 2 3 4, score 2 3, with-options 2, select 2 3 4 5 6 7, \
                          select-without 3 4 5 6 7, snippets 2 3 4, stem 1 2, tokenize 1, add-statistics 1, \
-                         bm25 3 4 5 6 7, relevance 3 4 5 6 7, statistics 2 3 4 5 6 7, text-without 2";
+                         bm25 3 4 5 6 7, relevance 3 4 5 6 7, statistics 2 3 4 5 6 7, text-without 2, words 2 3, \
+                         word-counts 2, add-word-counts 1, frequent-words 1 2";
+const VECTORS: &str = "similarity 2 3, vector 1";
 /// The same function, for queries that call it without a prefix.
 const UNPREFIXED: &str = "doc-metadata 2";
 
@@ -81,6 +83,7 @@ fn the_function_table_is_complete() {
         (phoenixmldb_xquery::context::DATABASE_NAMESPACE, MANAGEMENT),
         (phoenixmldb_xquery::context::DATABASE_NAMESPACE, JSON_UPDATES),
         (phoenixmldb_xquery::context::DATABASE_NAMESPACE, ENDPOINTS),
+        (phoenixmldb_xquery::context::DATABASE_NAMESPACE, VECTORS),
         (phoenixmldb_xquery::context::REST_NAMESPACE, REST),
         (phoenixmldb_xquery::web::REQUEST_NAMESPACE, REQUEST),
         (phoenixmldb_xquery::web::WEB_NAMESPACE, WEB),

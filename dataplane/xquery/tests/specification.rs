@@ -93,4 +93,4 @@ macro_rules! tables {
     )*};
 }
 
-tables! { constructors crypto csv documents full_text json_maps_and_arrays modules patterns pictures scores serialization types }
+tables! { constructors crypto csv documents full_text json_maps_and_arrays modules patterns pictures scores serialization types vectors }

@@ -5,6 +5,7 @@
 //!  prices: total, @price     one index over several names, with a name of its own
 //!  date as dateTime          only values of this type
 //!  note as text in en        words, for full-text searches
+//!  embedding as vector(384)  vectors, for searches by similarity
 //!  (customer, date as date)  a compound index: the dates, separately for each customer
 //!  lower-case(email)         texts, whatever their letter case
 //!  email unique              with a value directory; `global` is the same without the constraint
@@ -19,7 +20,7 @@
 use crate::index::{Index, IndexKey};
 use crate::index_path::IndexPath;
 use crate::index_prefixes;
-use crate::limits::{COMPOUND_PATHS_MAX, INDEX_DEFINITION_BYTES_MAX, INDEX_PATHS_MAX};
+use crate::limits::{COMPOUND_PATHS_MAX, INDEX_DEFINITION_BYTES_MAX, INDEX_PATHS_MAX, VECTOR_DIMENSIONS_MAX};
 use crate::migrations::{Entries, IndexFormat};
 use crate::name::NameError;
 use crate::rules::Namespaces;
@@ -68,6 +69,8 @@ pub enum IndexType {
         /// Whether the stop words of this language are left out.
         without_stop_words: bool,
     },
+    /// Vectors with this many numbers.
+    Vector(u16),
 }
 
 /// The languages that an index of texts may have, by their codes.
@@ -84,6 +87,11 @@ impl IndexType {
         (Self::Boolean, "boolean"),
     ];
 
+    /// Whether an index of this type has one entry for each value, as global and compound ones need.
+    const fn has_whole_values(self) -> bool {
+        !matches!(self, Self::Text { .. } | Self::Vector(_))
+    }
+
     /// Reads a type by its name, in any case and also with the prefix of a schema type. `None`: there is none.
     fn parse(text: &str) -> Option<Self> {
         let local = text.trim().trim_start_matches("xs:");
@@ -97,6 +105,10 @@ impl IndexType {
                 code.and_then(|code| TEXT_LANGUAGES.into_iter().find(|known| known.eq_ignore_ascii_case(code)));
             let is_known = rest.is_empty() && !without_stop_words || stems_of.is_some();
             return is_known.then_some(Self::Text { stems_of, without_stop_words });
+        }
+        if let Some(rest) = local.to_ascii_lowercase().strip_prefix("vector") {
+            let dimensions = rest.trim_start().strip_prefix('(')?.strip_suffix(')')?.trim().parse().ok()?;
+            return (1..=VECTOR_DIMENSIONS_MAX).contains(&dimensions).then_some(Self::Vector(dimensions));
         }
         let known = Self::NAMED.iter().find(|(_, name)| name.eq_ignore_ascii_case(local)).map(|(found, _)| *found);
         let is_number = ["integer", "decimal", "double"].iter().any(|name| name.eq_ignore_ascii_case(local));
@@ -148,9 +160,11 @@ impl IndexDefinition {
         }
         let (values, scope) = IndexScope::split_off(text);
         let definition = Self::read_local(values, spelling)?.with_scope(scope);
-        let has_whole_values = !definition.is_of_metadata() && !matches!(definition.value_type, IndexType::Text { .. });
-        if scope != IndexScope::Local && !has_whole_values {
-            return refuse("an index on metadata or text cannot be global or unique");
+        if scope != IndexScope::Local && (definition.is_of_metadata() || !definition.value_type.has_whole_values()) {
+            return refuse("an index on metadata, text or vectors cannot be global or unique");
+        }
+        if definition.is_of_metadata() && definition.dimensions().is_some() {
+            return refuse("metadata cannot have a vector index; store the vector in the document");
         }
         Ok(definition)
     }
@@ -188,8 +202,8 @@ impl IndexDefinition {
         if parts.iter().any(|part| part.name != part.default_name()) {
             return Err("the name of a compound index stands before the parentheses");
         }
-        if parts.iter().any(|part| part.is_of_metadata() || matches!(part.value_type, IndexType::Text { .. })) {
-            return Err("a compound index cannot have metadata or text; create a separate index");
+        if parts.iter().any(|part| part.is_of_metadata() || !part.value_type.has_whole_values()) {
+            return Err("a compound index cannot have metadata, text or vectors; create a separate index");
         }
         let last = parts.pop().filter(|_| (1..COMPOUND_PATHS_MAX).contains(&parts.len()));
         let last = last.ok_or("a compound index has two to four paths")?;
@@ -221,10 +235,13 @@ impl IndexDefinition {
                 None if wanted.trim() == "text without stop words" => {
                     return refuse("stop words are in a language; write, for example, text in en without stop words");
                 }
+                None if wanted.trim_start().to_ascii_lowercase().starts_with("vector") => {
+                    return refuse("a vector has 1 to 4096 dimensions, which follow in parentheses, as in vector(384)");
+                }
                 None => {
                     return refuse(
-                        "the type must be string, number, date, dateTime, boolean, text, or text in a language \
-                         (en, de, fr, …)",
+                        "the type must be string, number, date, dateTime, boolean, vector(DIMENSIONS), text, or text \
+                         in a language (en, de, fr, …)",
                     );
                 }
             },
@@ -354,7 +371,19 @@ impl IndexDefinition {
         matches!(self.paths[0], IndexPath::Metadata(_))
     }
 
-    /// Whether it has the words of nodes, which the leader of each shard keeps in segments. Writes carry no entries for it.
+    /// Whether the leader of each shard keeps it in segments. Writes carry no entries for it.
+    #[must_use]
+    pub fn has_segments(&self) -> bool {
+        matches!(self.entries(), Entries::Words | Entries::Vectors)
+    }
+
+    /// The numbers of each vector, if it is a vector index.
+    #[must_use]
+    pub const fn dimensions(&self) -> Option<usize> {
+        if let IndexType::Vector(dimensions) = self.value_type { Some(dimensions as usize) } else { None }
+    }
+
+    /// Whether it has the words of nodes.
     #[must_use]
     pub fn has_word_positions(&self) -> bool {
         self.entries() == Entries::Words
@@ -362,6 +391,7 @@ impl IndexDefinition {
 
     fn entries(&self) -> Entries {
         match (matches!(self.value_type, IndexType::Text { .. }), self.is_of_metadata()) {
+            _ if self.dimensions().is_some() => Entries::Vectors,
             (true, true) => Entries::MetadataWords,
             (true, false) => Entries::Words,
             (false, true) => Entries::Metadata,
@@ -459,6 +489,9 @@ impl IndexDefinition {
             f.write_str(" as text")?;
             stems_of.iter().try_for_each(|code| write!(f, " in {code}"))?;
             return f.write_str(if without_stop_words { " without stop words" } else { "" });
+        }
+        if let Some(dimensions) = self.dimensions() {
+            return write!(f, " as vector({dimensions})");
         }
         match IndexType::NAMED.iter().find(|(named, _)| *named == self.value_type) {
             Some((_, name)) => write!(f, " as {name}"),
@@ -586,7 +619,7 @@ mod tests {
             let definition = IndexDefinition::parse(text).unwrap();
             assert_eq!((definition.scope(), definition.to_string().as_str()), (scope, text));
         }
-        for text in ["note as text unique", "metadata(owner) global", "email global unique"] {
+        for text in ["note as text unique", "e as vector(3) global", "metadata(owner) global", "email global unique"] {
             assert!(IndexDefinition::parse(text).is_err(), "{text}");
         }
     }
@@ -606,6 +639,7 @@ mod tests {
             ("metadata(billing:status) as string", "metadata(billing:status)", "metadata(billing:status) as string"),
             ("Q{one as two}a", "Q{one as two}a", "Q{one as two}a"),
             ("note as text", "note", "note as text"),
+            ("p/e as Vector ( 384 )", "p/e", "p/e as vector(384)"),
             ("lower-case(//email, @to) as string", "email", "lower-case(email, @to)"),
             ("e:lower-case(@xml:lang)", "e", "e: lower-case(@Q{http://www.w3.org/XML/1998/namespace}lang)"),
             ("(customer,placed)", "customer+placed", "(customer, placed)"),
@@ -642,6 +676,11 @@ mod tests {
             ("two words: (a, b)", "before the colon"),
             ("(a as date, b)", "only the last path"),
             ("(a, b as text)", "separate index"),
+            ("(a, b as vector(3))", "separate index"),
+            ("e as vector", "1 to 4096 dimensions"),
+            ("e as vector(0)", "1 to 4096 dimensions"),
+            ("e as vector(4097)", "1 to 4096 dimensions"),
+            ("metadata(e) as vector(3)", "store the vector in the document"),
             ("(metadata(m), b)", "separate index"),
             ("total, metadata(total)", "create two indexes"),
             ("note as text in tlh", "in a language"),

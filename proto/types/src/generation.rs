@@ -66,4 +66,8 @@ features! {
     Subtrees: 15, "describing a path of a container";
     /// Commits that build on undecided ones, updates that are forwarded as a whole, and write IDs that name their shard.
     ChainedCommits: 15, "running an update at the leader of its documents";
+    /// Index definitions of the type `vector`.
+    Vectors: 15, "a vector index";
+    /// Searches with the option `any-word`, which an earlier release would take for words.
+    AnyWord: 15, "the search option any-word";
 }

@@ -27,6 +27,9 @@ pub const DECLINED_INDEXES_MAX: usize = 4 * AUTOMATIC_INDEXES_MAX;
 /// Most elements and attributes whose values are in one index, in paths: more are rather several indexes.
 pub const INDEX_PATHS_MAX: usize = 16;
 
+/// Dimensions of a vector index, in numbers: the largest embeddings in common use have 4,096.
+pub const VECTOR_DIMENSIONS_MAX: u16 = 4_096;
+
 /// Paths of a compound index. A query must name a value for all but the last, so an index with more would serve few queries.
 pub const COMPOUND_PATHS_MAX: usize = 4;
 

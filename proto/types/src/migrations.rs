@@ -44,6 +44,8 @@ pub enum Entries {
     Claims,
     /// The words of nodes.
     Words,
+    /// The vectors of nodes.
+    Vectors,
     /// The values of metadata.
     Metadata,
     /// The words of metadata.
@@ -120,6 +122,7 @@ impl IndexFormat {
             Entries::Values => VALUES_SINCE,
             Entries::Claims => CLAIMS_SINCE,
             Entries::Words => WORDS_SINCE,
+            Entries::Vectors => Feature::Vectors.generation(),
             Entries::Metadata => METADATA_SINCE,
             Entries::MetadataWords => WORDS_SINCE.max(METADATA_SINCE),
         };

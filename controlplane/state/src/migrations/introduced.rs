@@ -54,6 +54,11 @@ impl Command {
                 With(Feature::WildcardSteps)
             }
             Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. }
+                if definition.dimensions().is_some() =>
+            {
+                With(Feature::Vectors)
+            }
+            Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. }
                 if definition.has_wildcards() =>
             {
                 With(Feature::WildcardSteps)

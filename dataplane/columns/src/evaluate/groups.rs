@@ -2,6 +2,7 @@
 
 use super::batch::{Batch, Collector, ResultRow};
 use super::cells::{Address, Cell, Cells, members, take_member, take_members};
+use super::searches::statistics_of;
 use crate::limits::BATCH_GROUPS_MAX;
 use hashbrown::{DefaultHashBuilder, HashTable};
 use phoenixmldb_xdm::Atomic;
@@ -116,6 +117,7 @@ impl Collector for Groups<'_> {
                 columns.push(match *aggregate {
                     Aggregate::Count => vec![Atomic::integer(operand.count)],
                     Aggregate::Exists(exists) => vec![Atomic::Boolean((operand.count > 0) == exists)],
+                    Aggregate::Statistics => vec![statistics_of(&operand.values)],
                     Aggregate::Call(call) => cells.aggregate(call, &operand.values)?,
                     Aggregate::First | Aggregate::Last => cells.values(operand.values.get(1..).unwrap_or_default())?,
                 });

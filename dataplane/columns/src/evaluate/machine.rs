@@ -1,16 +1,17 @@
 //! Evaluates the expressions of a plan for one document. Every `None` leaves the document undecided.
 
 use super::cells::{Address, Cell, Cells};
-use super::searches::Searches;
+use super::searches::{Searches, push_text};
 use super::specialize::SpecializedPlan;
 use super::steps::{Steps, put_in_order};
 use crate::limits::BATCH_WORK_MAX;
 use crate::long_values;
 use crate::values::ValueKind;
-use phoenixmldb_xdm::atomic::compare;
+use phoenixmldb_xdm::atomic::{arithmetic, compare};
 use phoenixmldb_xdm::{Atomic, AtomicType, Str};
 use phoenixmldb_xquery::distribute::columnar::ITEMS;
-use phoenixmldb_xquery::distribute::columnar::{Expression, Focus};
+use phoenixmldb_xquery::distribute::columnar::{Expression, Focus, SearchUse};
+use phoenixmldb_xquery::fulltext::ranking::Statistics;
 use std::ops::Range;
 
 /// The constant operand of a comparison.
@@ -217,8 +218,21 @@ impl<'b, 's> Machine<'b, 's> {
             }
             Expression::Boolean(_)
             | Expression::Compare { .. }
-            | Expression::Search { .. }
+            | Expression::Search { used_for: SearchUse::Test, .. }
             | Expression::NotPositional(_) => Some(self.truth(expression)?.into()),
+            Expression::Search { items, search, used_for: SearchUse::Relevance | SearchUse::Bm25, test } => {
+                Some(Cell::Double(self.score(items, *search, *test)?.to_bits()))
+            }
+            Expression::Search { items, search, used_for: SearchUse::Statistics, test } => {
+                return self.push_statistics(items, *search, *test);
+            }
+            Expression::Arithmetic(op, left, right) => self.calculate(*op, left, right)?,
+            Expression::DocumentName(node) => match self.optional(node)? {
+                Some(Cell::Node(_) | Cell::Text(_)) => {
+                    Some(self.cells.cell(Atomic::string(self.searches.source.name(self.document)?))?)
+                }
+                _ => return None,
+            },
             Expression::Checked(input, occurrence, test) => {
                 self.push(input)?;
                 let items = &self.stack[start..];
@@ -406,7 +420,9 @@ impl<'b, 's> Machine<'b, 's> {
                 return self.truth(if holds { then } else { otherwise });
             }
             Expression::Compare { values, op, other, test } => return self.compare(values, *op, *other, *test),
-            Expression::Search { items, search, test } => return self.search(items, *search, *test),
+            Expression::Search { items, search, used_for: SearchUse::Test, test } => {
+                return self.search(items, *search, *test);
+            }
             Expression::NotPositional(predicate) => (&**predicate, false),
             expression => (expression, true),
         };
@@ -445,15 +461,70 @@ impl<'b, 's> Machine<'b, 's> {
         let mut holds = self.stack.len() == start && self.cells.call(test, &[Cell::End])? == [Cell::True];
         for item in self.stack.drain(start..) {
             if let Cell::Node(node) = item
-                && let Some(matches) = self.searches.matches(search, node)
+                && let Some(found) = self.searches.find(search, node)
             {
-                holds |= matches;
+                holds |= found.is_some();
                 continue;
             }
             let text = self.cells.searched_text(item)?;
             holds |= self.cells.call(test, &[text, Cell::End])? == [Cell::True];
         }
         Some(holds)
+    }
+
+    /// The score of the best item.
+    #[inline(never)]
+    fn score(&mut self, items: &Expression, search: usize, test: usize) -> Option<f64> {
+        let start = self.stack.len();
+        self.push_unordered(items)?;
+        if self.stack.len() == start {
+            self.cells.call(test, &[Cell::End])?;
+        }
+        let mut best = 0.0_f64;
+        for item in self.stack.drain(start..) {
+            best = best.max(match if let Cell::Node(node) = item { self.searches.find(search, node) } else { None } {
+                Some(found) => found.map_or(0.0, |(found, _)| found.score),
+                None => match self.cells.call(test, &[self.cells.searched_text(item)?, Cell::End])? {
+                    [Cell::Double(score)] => f64::from_bits(*score),
+                    _ => return None,
+                },
+            });
+        }
+        Some(best)
+    }
+
+    #[inline(never)]
+    fn push_statistics(&mut self, items: &Expression, search: usize, test: usize) -> Option<()> {
+        self.flat_map(items, |this, at| {
+            if let Cell::Node(node) = this.stack[at]
+                && let Some(Some((found, phrases))) = this.searches.find(search, node)
+            {
+                push_text(&mut this.stack, found.length.into(), phrases.iter().map(|phrase| *phrase as usize));
+                return Some(());
+            }
+            let text = this.cells.searched_text(this.stack[at])?;
+            let &[Cell::Pooled(result)] = this.cells.call(test, &[text, Cell::End])? else { return None };
+            let own = Statistics::parse(this.cells.pooled(result).as_text()?).filter(|own| own.texts == 1)?;
+            push_text(
+                &mut this.stack,
+                own.words,
+                (0..own.frequencies.len()).filter(|phrase| own.frequencies[*phrase] > 0),
+            );
+            Some(())
+        })
+    }
+
+    #[inline(never)]
+    fn calculate(&mut self, op: arithmetic::Op, left: &Expression, right: &Expression) -> Option<Option<Cell>> {
+        let Some((left, right)) = self.optional_value(left)?.zip(self.optional_value(right)?) else {
+            return Some(None);
+        };
+        // No operator for a double depends on the time zone.
+        let has_double = matches!((left, right), (Cell::Double(_), _) | (_, Cell::Double(_)));
+        let result = arithmetic::apply(op, &self.cells.value(left)?, &self.cells.value(right)?, 0)
+            .ok()
+            .filter(|_| has_double)?;
+        self.cells.cell(result).map(Some)
     }
 
     #[cold]

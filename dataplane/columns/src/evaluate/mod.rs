@@ -10,7 +10,7 @@ mod specialize;
 mod steps;
 
 pub use batch::{Batch, ResultRow};
-pub use searches::{SearchedPath, TextMatch, TextMatches, TextSource};
+pub use searches::{DocumentSource, SearchedPath, TextMatch, TextMatches};
 
 use crate::limits::{BATCH_MEMO_BYTES_MAX, BATCH_WORK_MAX};
 use crate::segment::Segment;
@@ -42,7 +42,11 @@ impl<'p> Evaluation<'p> {
         Self { plan, reduction, runner: plan.calls.runner(context), current }
     }
 
-    pub fn of_segment<'s>(&'s mut self, segment: &'s Segment<'s>, texts: &'s dyn TextSource) -> SegmentEvaluation<'s> {
+    pub fn of_segment<'s>(
+        &'s mut self,
+        segment: &'s Segment<'s>,
+        texts: &'s dyn DocumentSource,
+    ) -> SegmentEvaluation<'s> {
         let mut steps = Steps::new(segment, &self.plan.moves);
         SegmentEvaluation {
             goal: &self.plan.goal,

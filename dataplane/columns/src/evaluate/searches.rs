@@ -1,11 +1,13 @@
-//! Turns the matches of a text index into a bitmap over the rows of a path.
+//! Assigns the matches of a text index to the rows of a path.
 
-use super::cells::Address;
+use super::cells::{Address, Cell};
 use crate::paths::ROOT;
 use crate::segment::Segment;
 use fixedbitset::FixedBitSet;
 use hashbrown::HashMap;
-use phoenixmldb_xdm::QName;
+use phoenixmldb_xdm::{Atomic, QName};
+use phoenixmldb_xquery::fulltext::ranking::Statistics;
+use std::ops::Range;
 
 /// A path by its expanded names.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -15,53 +17,87 @@ pub struct SearchedPath {
     pub is_attribute: bool,
 }
 
-/// A node that matches a search.
-#[derive(Clone)]
+/// A node that matches a search. For `ft:bm25` it may also just have one of the phrases, and for statistics it is any node.
 pub struct TextMatch {
     pub document: u32,
     /// How many nodes of the same path precede it in its document.
     pub ordinal: u32,
+    /// Zero unless the search is for a score.
+    pub score: f64,
+    /// The number of its words.
+    pub length: u32,
+    /// For statistics: where [`TextMatches::phrases`] has those that it contains.
+    pub phrases: Range<u32>,
 }
 
 /// What a text index says about one path of a segment.
-#[derive(Clone)]
+#[derive(Default)]
 pub struct TextMatches {
     pub found: Vec<TextMatch>,
+    pub phrases: Vec<u32>,
     /// The documents about which it says nothing.
     pub unknown: Vec<u32>,
 }
 
-/// The text indexes of a container, under the document numbers of one segment.
-pub trait TextSource {
+/// What a shard knows about the documents of one segment besides their columns.
+pub trait DocumentSource {
     /// `search` numbers the searches of the plan. `None`: no index answers it for this path.
     fn matches(&self, search: usize, path: &SearchedPath) -> Option<TextMatches>;
+
+    fn name(&self, document: u32) -> Option<&str>;
 }
 
 struct MatchingRows {
-    found: FixedBitSet,
+    matches: TextMatches,
+    /// For each row up to the last match, one more than its place among the matches, or zero.
+    places: Vec<u32>,
     unknown: FixedBitSet,
 }
 
 pub(super) struct Searches<'s> {
     segment: &'s Segment<'s>,
-    source: &'s dyn TextSource,
+    pub(super) source: &'s dyn DocumentSource,
     known: HashMap<(usize, u32), Option<MatchingRows>>,
 }
 
 impl<'s> Searches<'s> {
-    pub(super) fn new(segment: &'s Segment<'s>, source: &'s dyn TextSource) -> Self {
+    pub(super) fn new(segment: &'s Segment<'s>, source: &'s dyn DocumentSource) -> Self {
         Self { segment, source, known: HashMap::new() }
     }
 
-    /// Whether a node matches, if an index knows.
-    pub(super) fn matches(&mut self, search: usize, node: Address) -> Option<bool> {
+    /// The match of a node with its phrases, or none. `None`: no index knows.
+    pub(super) fn find(&mut self, search: usize, node: Address) -> Option<Option<(&TextMatch, &[u32])>> {
         let find = || matching_rows(self.segment, self.source, search, node.path());
-        let rows = self.known.entry((search, node.path())).or_insert_with(find).as_ref()?;
-        (!rows.unknown.contains(node.index() as usize)).then(|| rows.found.contains(node.index() as usize))
+        let MatchingRows { matches, places, unknown } =
+            self.known.entry((search, node.path())).or_insert_with(find).as_ref()?;
+        let found =
+            places.get(node.index() as usize).and_then(|place| matches.found.get(place.checked_sub(1)? as usize));
+        let found =
+            found.map(|found| (found, &matches.phrases[found.phrases.start as usize..found.phrases.end as usize]));
+        (!unknown.contains(node.index() as usize)).then_some(found)
     }
 }
 
-fn matching_rows(segment: &Segment<'_>, source: &dyn TextSource, search: usize, path: u32) -> Option<MatchingRows> {
+/// Appends what [`statistics_of`] needs to know about one text.
+pub(super) fn push_text(cells: &mut Vec<Cell>, length: u64, phrases: impl Iterator<Item = usize>) {
+    cells.extend(phrases.map(|phrase| Cell::Integer(phrase as i64)));
+    cells.push(Cell::Double((length as f64).to_bits()));
+}
+
+/// The result of `ft:statistics` for the texts that have been pushed.
+pub(super) fn statistics_of(cells: &[Cell]) -> Atomic {
+    let mut statistics = Statistics::default();
+    for cell in cells {
+        match cell {
+            Cell::Integer(phrase) => statistics.add_phrases(std::iter::once(*phrase as usize)),
+            Cell::Double(length) => statistics.add_text(&[], f64::from_bits(*length) as usize),
+            _ => {}
+        }
+    }
+    Atomic::string(statistics.to_string())
+}
+
+fn matching_rows(segment: &Segment<'_>, source: &dyn DocumentSource, search: usize, path: u32) -> Option<MatchingRows> {
     let names =
         |path: u32| segment.paths.upwards(path).filter(|path| *path != ROOT).map(|path| &segment.path(path).name);
     if segment.paths.upwards(path).any(|path| segment.path(path).is_wildcard()) {
@@ -69,7 +105,8 @@ fn matching_rows(segment: &Segment<'_>, source: &dyn TextSource, search: usize, 
     }
     let searched =
         SearchedPath { names: names(path).cloned().collect(), is_attribute: segment.path(path).is_attribute };
-    let TextMatches { found, mut unknown } = source.matches(search, &searched)?;
+    let mut matches = source.matches(search, &searched)?;
+    let mut unknown = std::mem::take(&mut matches.unknown);
     // An index counts the nodes of paths that differ only in their prefixes together, and those of a wildcard with them.
     let is_twin = |twin: &u32| {
         let mut levels = segment.paths.upwards(*twin).zip(segment.paths.upwards(path));
@@ -83,9 +120,15 @@ fn matching_rows(segment: &Segment<'_>, source: &dyn TextSource, search: usize, 
         unknown.extend((0..segment.path(twin).rows).map(|row| route.up(row)));
     }
     let route = segment.route(ROOT, path)?;
-    let found = found.iter().filter_map(|found| route.down(found.document).nth(found.ordinal as usize));
+    let mut places = Vec::new();
+    for (place, found) in (1..).zip(&matches.found) {
+        let Some(row) = route.down(found.document).nth(found.ordinal as usize) else { continue };
+        places.resize(places.len().max(row as usize + 1), 0);
+        places[row as usize] = place;
+    }
     Some(MatchingRows {
-        found: found.map(|row| row as usize).collect(),
+        matches,
+        places,
         unknown: unknown.into_iter().flat_map(|document| route.down(document)).map(|row| row as usize).collect(),
     })
 }

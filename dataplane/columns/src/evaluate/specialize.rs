@@ -93,6 +93,7 @@ impl Specializer<'_, '_> {
                     Expression::If(take(condition).into(), node.into(), Expression::Sequence(Vec::new()).into());
             }
             Expression::Numbered { items, each, .. } => [items, each].into_iter().for_each(|part| self.rewrite(part)),
+            Expression::Arithmetic(_, left, right) => [left, right].into_iter().for_each(|part| self.rewrite(part)),
             Expression::Sequence(parts) | Expression::Call(_, parts) => {
                 parts.iter_mut().for_each(|part| self.rewrite(part))
             }
@@ -108,6 +109,7 @@ impl Specializer<'_, '_> {
             | Expression::Summands(input)
             | Expression::Key(input)
             | Expression::Name(input, _)
+            | Expression::DocumentName(input)
             | Expression::Search { items: input, .. }
             | Expression::Compare { values: input, .. } => self.rewrite(input),
         }

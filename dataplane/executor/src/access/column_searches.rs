@@ -3,151 +3,203 @@
 //! Both kinds of segments number their documents in name order, so a merge of the names translates between them. Within a
 //! document, a node is identified by its path and its place among the nodes of that path.
 
-use super::columns::StoredSegment;
 use super::segments::SegmentSet;
+use super::stored_segment::{StoredSegment, each_equal};
 use super::text_matches::Terms;
-use crate::cache::selections::SearchKey;
-use crate::limits::LISTED_HITS_MAX;
+use crate::cache::segments::TextTable;
+use crate::cache::selections::{TextHit, TextHits};
+use crate::error::{Result, failed};
+use crate::fragment::BoundSearches;
 use crate::replica::reader::View;
 use crate::shard_run::ShardRun;
-use phoenixmldb_columns::{SearchedPath, TextMatch, TextMatches, TextSource};
-use phoenixmldb_store::segments::texts::{PathStep, Texts};
+use phoenixmldb_columns::{DocumentSource, SearchedPath, TextMatch, TextMatches};
+use phoenixmldb_store::segments::texts::DocumentSet;
 use phoenixmldb_types::{DeclaredIndex, DocumentName, IndexKey};
 use phoenixmldb_xdm::types::NameTest;
+use phoenixmldb_xquery::distribute::columnar::{ColumnPlan, ColumnSearch, SearchUse};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::text_search::compared_words;
-use phoenixmldb_xquery::fulltext::inverted::WordQuery;
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use phoenixmldb_xquery::fulltext::inverted::gallop;
+use phoenixmldb_xquery::fulltext::ranking::normalized;
+use std::cell::{OnceCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
 
 /// What one index says about one search.
-struct IndexMatches {
-    /// The document and the ordinal of each matching node, sorted.
-    by_path: HashMap<SearchedPath, Vec<(DocumentName, u32)>>,
-    unknown: BTreeSet<DocumentName>,
+struct IndexHits<'a> {
+    /// Its stale documents include those without positions.
+    set: SegmentSet<'a>,
+    /// The hits and the removed documents of each segment that matters, with its place in the set.
+    segments: Vec<(usize, Arc<TextHits>, DocumentSet)>,
 }
+
+/// By the number of the search and the index.
+type KnownHits<'a> = BTreeMap<(usize, IndexKey), Option<Rc<IndexHits<'a>>>>;
 
 /// Runs each search at most once in each index of a shard.
 pub(crate) struct ColumnSearches<'a> {
     run: &'a ShardRun<'a>,
     view: &'a View<'a>,
-    known: RefCell<BTreeMap<(usize, IndexKey), Option<IndexMatches>>>,
+    plan: &'a ColumnPlan,
+    bound: &'a BoundSearches,
+    known: RefCell<KnownHits<'a>>,
     /// The indexes that have answered a search so far.
     pub(crate) used: RefCell<BTreeSet<IndexKey>>,
 }
 
-fn searched_path(texts: &Texts, path: u32) -> Option<SearchedPath> {
-    let step = |path: u32| texts.steps.get(path.checked_sub(1)? as usize);
-    let upwards = std::iter::successors(step(path), |below: &&PathStep| step(below.parent));
-    Some(SearchedPath {
-        is_attribute: step(path)?.is_attribute,
-        names: upwards.map(|step| step.name.clone()).collect(),
+impl<'a> ColumnSearches<'a> {
+    pub(crate) fn new(
+        run: &'a ShardRun<'a>,
+        view: &'a View<'a>,
+        plan: &'a ColumnPlan,
+        bound: &'a BoundSearches,
+    ) -> Self {
+        Self { run, view, plan, bound, known: RefCell::default(), used: RefCell::default() }
+    }
+
+    /// `None`: the index is incomplete.
+    fn search(&self, index: &DeclaredIndex, terms: &Terms<'_>, used_for: SearchUse) -> Result<Option<IndexHits<'a>>> {
+        let Some(mut set) = SegmentSet::of_index(self.run, self.view, index)? else { return Ok(None) };
+        set.stale.extend(set.inexact().map_err(failed)?);
+        let mut segments = Vec::new();
+        let mut reader = set.reader();
+        for (place, stored) in set.all(self.run.reader).enumerate() {
+            self.run.task.checkpoint()?;
+            let hits = terms.hits(&stored, &mut reader)?;
+            if !hits.all.is_empty() || used_for == SearchUse::Statistics {
+                segments.push((place, hits, reader.removed(stored.listed, &BTreeSet::new()).map_err(failed)?));
+            }
+        }
+        drop(reader);
+        Ok(Some(IndexHits { set, segments }))
+    }
+}
+
+/// The searches for some documents of one segment with columns.
+pub(crate) struct SegmentSearches<'s, 'a> {
+    searches: &'s ColumnSearches<'a>,
+    stored: &'s StoredSegment<'s>,
+    /// Those that will be evaluated, in ascending order.
+    documents: &'s [u32],
+    names: OnceCell<Option<Arc<[DocumentName]>>>,
+}
+
+/// The nodes at a path, as a condition without values.
+fn nodes_at(path: &SearchedPath, search: &ColumnSearch) -> Option<Condition> {
+    let (name, parents) = path.names.split_first()?;
+    Some(Condition {
+        json: Default::default(),
+        equal_numbers: None,
+        name: name.clone(),
+        any_namespace: false,
+        is_attribute: path.is_attribute,
+        is_text_node: false,
+        parents: parents.to_vec(),
+        is_rooted: true,
+        route: Some(path.names.iter().rev().cloned().map(NameTest::Name).collect()),
+        is_metadata: false,
+        compared_as: compared_words(&search.words)?,
+        values: Vec::new(),
     })
 }
 
-/// For each text, how many with the same path precede it in its document.
-fn ordinals(texts: &Texts) -> Vec<u32> {
-    let mut counts = vec![0; texts.steps.len() + 1];
-    let mut ordinals = Vec::with_capacity(texts.paths.len());
-    for end in texts.first_texts.iter().skip(1).map(|first| *first as usize).chain([texts.paths.len()]) {
-        let paths = &texts.paths[ordinals.len()..end];
-        for path in paths {
-            ordinals.push(counts[*path as usize]);
-            counts[*path as usize] += 1;
+/// A text of a segment, with its hit if it has any of the phrases.
+struct Text<'t> {
+    table: &'t TextTable,
+    hits: &'t TextHits,
+    number: u32,
+    hit: Option<&'t TextHit>,
+}
+
+impl Text<'_> {
+    fn add_to(&self, matches: &mut TextMatches, document: u32, search: &ColumnSearch) {
+        let length = self.table.length(self.number);
+        let counts = || self.hit.into_iter().flat_map(|hit| self.hits.counts(hit));
+        let score = search.bm25.as_ref().map_or(0.0, |bm25| bm25.score_of(counts(), length as usize));
+        let score = if search.used_for == SearchUse::Relevance { normalized(score) } else { score };
+        let first_phrase = matches.phrases.len() as u32;
+        if search.used_for == SearchUse::Statistics {
+            matches.phrases.extend(counts().map(|(phrase, _)| phrase as u32));
         }
-        paths.iter().for_each(|path| counts[*path as usize] = 0);
+        let (ordinal, phrases) =
+            (self.table.ordinals[self.number as usize], first_phrase..matches.phrases.len() as u32);
+        matches.found.push(TextMatch { document, ordinal, score, length, phrases });
     }
-    ordinals
 }
 
-impl<'a> ColumnSearches<'a> {
-    pub(crate) fn new(run: &'a ShardRun<'a>, view: &'a View<'a>) -> Self {
-        Self { run, view, known: RefCell::default(), used: RefCell::default() }
+impl<'s, 'a> SegmentSearches<'s, 'a> {
+    pub(crate) const fn new(
+        searches: &'s ColumnSearches<'a>,
+        stored: &'s StoredSegment<'s>,
+        documents: &'s [u32],
+    ) -> Self {
+        Self { searches, stored, documents, names: OnceCell::new() }
     }
 
-    /// `None`: the index is incomplete or unreadable, or the matches are too many to list.
-    fn search(&self, index: &DeclaredIndex, words: &WordQuery, terms: &Terms<'_>) -> Option<IndexMatches> {
-        let set = SegmentSet::of_text_index(self.run, self.view, index).ok()??;
-        let mut reader = set.reader();
-        let mut by_path: HashMap<SearchedPath, Vec<_>> = HashMap::new();
-        let listed =
-            self.known.borrow().values().flatten().flat_map(|found| found.by_path.values()).map(Vec::len).sum();
-        let mut room = LISTED_HITS_MAX.checked_sub(listed)?;
-        for segment in &set.segments {
-            self.run.task.checkpoint().ok()?;
-            let Some((texts, positions)) = terms.read(&mut reader, segment, false).ok()? else { continue };
-            let removed = reader.removed(segment, &BTreeSet::new()).ok()?;
-            let mut found = Vec::new();
-            positions.each_candidate(words, &mut |text| found.extend(text.is_match.then_some(text.text)));
-            found.retain(|text| !removed.contains(texts.document_of(*text)));
-            room = room.checked_sub(found.len())?;
-            let documents = Vec::from_iter(found.iter().map(|text| texts.document_of(*text)));
-            let ordinals = ordinals(&texts);
-            let mut by_number: BTreeMap<u32, Vec<_>> = BTreeMap::new();
-            for (text, name) in found.into_iter().zip(reader.names(segment, &documents).ok()?) {
-                by_number.entry(texts.paths[text]).or_default().push((name, ordinals[text]));
+    fn translate(&self, index: &IndexHits<'_>, search: &ColumnSearch, path: &SearchedPath) -> Result<TextMatches> {
+        let mut matches = TextMatches { unknown: self.stored.numbers(&index.set.stale)?, ..TextMatches::default() };
+        for (place, hits, removed) in &index.segments {
+            let indexed =
+                StoredSegment { reader: self.stored.reader, set: &index.set, listed: &index.set.segments[*place] };
+            let pairs = indexed.pairs_with(self.stored)?;
+            if pairs.is_empty() {
+                continue;
             }
-            for (number, nodes) in by_number {
-                if let Some(path) = searched_path(&texts, number) {
-                    by_path.entry(path).or_default().extend(nodes);
-                }
+            let table = &*indexed.table()?;
+            let Some(path) = table.find_path(path) else { continue };
+            if search.used_for != SearchUse::Statistics {
+                each_equal(
+                    &hits.all,
+                    &pairs,
+                    |hit, pair| hit.document.cmp(&pair.in_index),
+                    |hit, pair| {
+                        let counts = hit.is_match || search.used_for == SearchUse::Bm25;
+                        if counts && table.path_of(hit.text) == path && !removed.contains(hit.document) {
+                            Text { table, hits, number: hit.text, hit: Some(hit) }.add_to(
+                                &mut matches,
+                                pair.in_columns,
+                                search,
+                            );
+                        }
+                    },
+                );
+                continue;
             }
+            let mut rest = &hits.all[..];
+            each_equal(
+                &pairs,
+                self.documents,
+                |pair, document| pair.in_columns.cmp(document),
+                |pair, _| {
+                    let is_wanted = |text: &u32| table.path_of(*text) == path && !removed.contains(pair.in_index);
+                    for number in table.texts_of(pair.in_index).filter(is_wanted) {
+                        rest = &rest[gallop(rest, |hit| hit.text < number)..];
+                        let hit = rest.first().filter(|hit| hit.text == number);
+                        Text { table, hits, number, hit }.add_to(&mut matches, pair.in_columns, search);
+                    }
+                },
+            );
         }
-        by_path.values_mut().for_each(|nodes| nodes.sort());
-        Some(IndexMatches { by_path, unknown: set.stale.iter().cloned().chain(set.inexact().ok()?).collect() })
+        Ok(matches)
     }
 }
 
-/// The searches for the documents of one segment with columns.
-pub(crate) struct SegmentSearches<'a> {
-    pub(crate) searches: &'a ColumnSearches<'a>,
-    pub(crate) stored: &'a StoredSegment<'a>,
-}
-
-impl TextSource for SegmentSearches<'_> {
-    fn matches(&self, search: usize, path: &SearchedPath) -> Option<TextMatches> {
-        let ColumnSearches { run, known, used, .. } = self.searches;
-        let plan = run.fragment.plan.columnar.as_ref()?;
-        let words = run.fragment.word_queries.get_or_init(|| plan.word_queries(&run.context(&[])))[search].as_ref()?;
-        let (name, parents) = path.names.split_first()?;
-        let nodes = Condition {
-            json: Default::default(),
-            equal_numbers: None,
-            name: name.clone(),
-            any_namespace: false,
-            is_attribute: path.is_attribute,
-            is_text_node: false,
-            parents: parents.to_vec(),
-            is_rooted: true,
-            route: Some(path.names.iter().rev().cloned().map(NameTest::Name).collect()),
-            is_metadata: false,
-            compared_as: compared_words(words)?,
-            values: Vec::new(),
-        };
+impl DocumentSource for SegmentSearches<'_, '_> {
+    fn matches(&self, number: usize, path: &SearchedPath) -> Option<TextMatches> {
+        let ColumnSearches { run, plan, bound, known, used, .. } = self.searches;
+        let search = bound.get_or_init(|| plan.bind_searches(&run.context(&[])))[number].as_ref()?;
+        let nodes = nodes_at(path, search)?;
         let mut indexes = run.invocation.indexes.iter().filter(|index| index.definition.has_word_positions());
-        let (index, terms) = indexes.find_map(|index| Some((index, Terms::new(index, words, &nodes)?)))?;
-        let find = || {
-            if !known.borrow().contains_key(&(search, index.key)) {
-                let found = self.searches.search(index, words, &terms);
-                known.borrow_mut().insert((search, index.key), found);
-            }
-            let known = known.borrow();
-            let IndexMatches { by_path, unknown } = known[&(search, index.key)].as_ref()?;
-            let nodes = by_path.get(path).map_or(&[][..], Vec::as_slice);
-            let mut found = Vec::new();
-            let add = |at: usize, document: u32| found.push(TextMatch { document, ordinal: nodes[at].1 });
-            self.stored.set.reader().find(self.stored.listed, nodes.iter().map(|(name, _)| name), add).ok()?;
-            Some(TextMatches { found, unknown: self.stored.numbers(unknown).ok()? })
-        };
-        let key = SearchKey {
-            segment: self.stored.key(),
-            read_ts: run.reader.replica.read_ts,
-            index: index.key,
-            words: words.clone(),
-            path: path.clone(),
-        };
-        let matches = run.reader.caches.selections.of_search(key, find)?;
+        let (index, terms) = indexes.find_map(|index| Some((index, Terms::new(index, &search.words, &nodes)?)))?;
+        let find = || self.searches.search(index, &terms, search.used_for).ok().flatten().map(Rc::new);
+        let hits = known.borrow_mut().entry((number, index.key)).or_insert_with(find).clone()?;
+        let matches = self.translate(&hits, search, path).ok()?;
         used.borrow_mut().insert(index.key);
         Some(matches)
+    }
+
+    fn name(&self, document: u32) -> Option<&str> {
+        Some(self.names.get_or_init(|| self.stored.all_names().ok()).as_ref()?.get(document as usize)?.as_str())
     }
 }

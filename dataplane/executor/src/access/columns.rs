@@ -1,18 +1,17 @@
 //! Opens the columns of a container, and finds the documents of a segment that may satisfy the conditions.
 
 use super::segments::SegmentSet;
-use crate::cache::columns::SegmentKey;
+use super::stored_segment::StoredSegment;
 use crate::error::{Result, failed};
-use crate::limits::COLUMNAR_PART_MIN;
-use crate::replica::reader::{ShardReader, View};
+use crate::limits::{COLUMNAR_PART_MIN, SMALL_DOCUMENT_BYTES};
+use crate::replica::reader::View;
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use fixedbitset::FixedBitSet;
 use phoenixmldb_columns::{ColumnCondition, Decode, DecodedPart, PartKey, PartSource, Segment};
+use phoenixmldb_store::segments::column_parts;
 use phoenixmldb_store::segments::journal::Journal;
-use phoenixmldb_store::segments::{IndexKeys, column_parts, manifest};
 use phoenixmldb_store::{KvError, columns};
-use phoenixmldb_types::DocumentName;
 use phoenixmldb_types::migrations::OUTDATED;
 use std::collections::BTreeSet;
 
@@ -25,13 +24,12 @@ pub(crate) fn journal(run: &ShardRun<'_>, view: &View<'_>) -> Result<Option<Jour
 
 /// `None` if the columns are incomplete or outdated, or too far from the reader's timestamp.
 pub(crate) fn open<'a>(run: &ShardRun<'_>, view: &'a View<'_>) -> Result<Option<SegmentSet<'a>>> {
-    let (shard, container) = run.reader.place();
     let Some(journal) = journal(run, view)? else { return Ok(None) };
     // A folder or an index is likely to cost less than finding the changes since an old timestamp.
     if (run.reader.has_folder() || !run.fragment.index_conditions.is_empty()) && !view.has_recent_changes()? {
         return Ok(None);
     }
-    let mut set = SegmentSet::open(view, IndexKeys::of_columns(shard, container), journal)?;
+    let mut set = SegmentSet::open(view, run.reader.place(), None, journal)?;
     // Only the manifest tells, which a lookup through an index never has to read.
     if set.iter().flat_map(|set| &set.segments).any(|segment| !segment.format.is_current()) {
         run.note_reason(&format!("the columns are {OUTDATED}"));
@@ -47,11 +45,10 @@ pub(crate) fn cost_in_documents(run: &ShardRun<'_>, least: usize) -> Result<usiz
     Ok(scaled(least).max((documents / COLUMNAR_PART_MIN) as usize))
 }
 
-/// One segment of a set. It holds no cursor, so its user may wait for a client.
-pub(crate) struct StoredSegment<'a> {
-    pub(crate) reader: &'a ShardReader,
-    pub(crate) set: &'a SegmentSet<'a>,
-    pub(crate) listed: &'a manifest::Segment,
+/// How many of the shard's documents cost as much to read as so many small ones.
+pub(crate) fn in_own_documents(run: &ShardRun<'_>, small_documents: usize) -> Result<usize> {
+    let (documents, bytes) = run.reader.approximate_count()?.unwrap_or_default();
+    Ok((small_documents as u64 * SMALL_DOCUMENT_BYTES / (bytes / documents.max(1)).max(SMALL_DOCUMENT_BYTES)) as usize)
 }
 
 impl PartSource for StoredSegment<'_> {
@@ -68,26 +65,6 @@ impl PartSource for StoredSegment<'_> {
 }
 
 impl StoredSegment<'_> {
-    pub(crate) fn key(&self) -> SegmentKey {
-        let (shard, container) = self.reader.place();
-        SegmentKey { shard, container, state: self.reader.replica.guard.state(container), id: self.listed.id }
-    }
-
-    /// The documents in the reader's folder, including removed ones.
-    pub(crate) fn in_folder(&self) -> Result<FixedBitSet> {
-        let mut numbers = 0..self.listed.documents;
-        if self.reader.has_folder() {
-            let folder = self.reader.folder().as_bytes();
-            let mut pages = self.set.reader();
-            let mut rank = |name: &[u8]| pages.rank(self.listed, name).map_err(failed);
-            // No name has this byte.
-            numbers = rank(folder)?..rank(&[folder, &[u8::MAX]].concat())?;
-        }
-        let mut documents = FixedBitSet::with_capacity(self.listed.documents as usize);
-        documents.insert_range(numbers.start as usize..numbers.end as usize);
-        Ok(documents)
-    }
-
     /// Those of some documents that the reader sees in this version, and that may satisfy all conditions.
     pub(crate) fn candidates(
         &self,
@@ -120,17 +97,5 @@ impl StoredSegment<'_> {
             numbers.retain(|_| names.next().is_some_and(|name| !stale.contains(&name)));
         }
         Ok(numbers)
-    }
-
-    /// The numbers of those documents that the segment has.
-    pub(crate) fn numbers(&self, names: &BTreeSet<DocumentName>) -> Result<Vec<u32>> {
-        let mut numbers = Vec::new();
-        self.set.reader().find(self.listed, names, |_, number| numbers.push(number)).map_err(failed)?;
-        Ok(numbers)
-    }
-
-    /// The numbers must not descend.
-    pub(crate) fn names(&self, numbers: &[u32]) -> Result<Vec<DocumentName>> {
-        if numbers.is_empty() { Ok(Vec::new()) } else { self.set.reader().names(self.listed, numbers).map_err(failed) }
     }
 }

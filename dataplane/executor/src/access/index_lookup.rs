@@ -74,7 +74,7 @@ fn narrow_by(
     for IndexCondition { index, .. } in open.iter().filter(|condition| condition.index.definition.has_word_positions())
     {
         if let Entry::Vacant(entry) = text_indexes.entry(index.key) {
-            entry.insert(SegmentSet::of_text_index(run, view, index)?);
+            entry.insert(SegmentSet::of_index(run, view, index)?);
         }
     }
     // A short first round finds a selective condition wherever it stands, which then limits the reading of the others.

@@ -1,12 +1,15 @@
 //! Lets the first shard that follows an index in order do so for all shards of its request on this node.
 
-use super::index_order::{Chosen, Patience, RankedItems, walk};
+use super::index_order::{Chosen, RankedItems};
 use crate::error::Result;
 use crate::replica::reader::ShardReader;
 use crate::shard_run::ShardRun;
 use parking_lot::Mutex;
 use phoenixmldb_runtime::threads;
 use std::sync::Arc;
+
+/// Returns the chosen documents for each reader, or `None` if its index does not help.
+pub(crate) type Walk<'a> = &'a dyn Fn(&[&ShardReader], &mut RankedItems) -> Result<Option<Vec<Chosen>>>;
 
 enum Progress {
     /// The shard has not chosen an access path yet.
@@ -46,8 +49,8 @@ impl OrderedShards {
         undecided.map(|(reader, _)| reader).collect()
     }
 
-    /// The documents that the ordering index leaves on the run's shard. `None` if the index does not help.
-    pub(crate) fn choose(&self, run: &ShardRun<'_>, patience: Patience) -> Result<Option<Chosen>> {
+    /// The documents that a walk leaves on the run's shard. `None` if the index does not help.
+    pub(crate) fn choose(&self, run: &ShardRun<'_>, walk: Walk<'_>) -> Result<Option<Chosen>> {
         let mut ranked_items =
             self.ranked_items.try_lock().unwrap_or_else(|| threads::waiting(|| self.ranked_items.lock()));
         let mut others = match self.take(run.reader) {
@@ -55,13 +58,13 @@ impl OrderedShards {
             Some(Progress::Undecided) => self.take_undecided(),
             None => {
                 drop(ranked_items);
-                return Ok(walk(run, &[run.reader], patience, &mut RankedItems::new())?.and_then(|mut all| all.pop()));
+                return Ok(walk(&[run.reader], &mut RankedItems::new())?.and_then(|mut all| all.pop()));
             }
         };
         // A shard that cannot be read reports that itself.
         others.retain(|reader| reader.view().is_ok());
         let readers = Vec::from_iter(std::iter::once(run.reader).chain(others.iter().map(Arc::as_ref)));
-        let mut chosen = match walk(run, &readers, patience, &mut ranked_items) {
+        let mut chosen = match walk(&readers, &mut ranked_items) {
             Err(_) if !others.is_empty() => run.task.checkpoint().map(|()| None)?,
             walked => walked?,
         }

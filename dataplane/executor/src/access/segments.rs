@@ -1,4 +1,4 @@
-//! Corrects the segments of a text index, or of columns, to the timestamp of a reader.
+//! Corrects the segments of an index, or of columns, to the timestamp of a reader.
 
 use crate::error::{Result, failed};
 use crate::limits::STALE_DOCUMENTS_MAX;
@@ -8,13 +8,15 @@ use phoenixmldb_store::segments::IndexKeys;
 use phoenixmldb_store::segments::journal::{self, Journal};
 use phoenixmldb_store::segments::manifest::{Manifest, Segment};
 use phoenixmldb_store::segments::reader::SegmentReader;
-use phoenixmldb_types::DocumentName;
+use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId};
 use std::collections::BTreeSet;
 
 /// The segments as one view has them.
 pub(crate) struct SegmentSet<'a> {
     pub(super) snapshot: &'a dyn Snapshot,
     pub(super) keys: IndexKeys,
+    /// Columns belong to no index.
+    pub(super) index: Option<IndexKey>,
     pub(crate) segments: Vec<Segment>,
     /// The documents that the segments may have in another version than the reader sees, or not at all.
     pub(crate) stale: BTreeSet<DocumentName>,
@@ -22,7 +24,14 @@ pub(crate) struct SegmentSet<'a> {
 
 impl<'a> SegmentSet<'a> {
     /// `journal` has to come from the same view. `None` if the segments are too far from the reader's timestamp.
-    pub(super) fn open(view: &'a View<'_>, keys: IndexKeys, journal: Journal) -> Result<Option<Self>> {
+    pub(super) fn open(
+        view: &'a View<'_>,
+        (shard, container): (ShardId, ContainerId),
+        index: Option<IndexKey>,
+        journal: Journal,
+    ) -> Result<Option<Self>> {
+        let keys = index
+            .map_or_else(|| IndexKeys::of_columns(shard, container), |index| IndexKeys::new(shard, container, index));
         if journal.entries() > STALE_DOCUMENTS_MAX as u64 {
             return Ok(None);
         }
@@ -31,7 +40,7 @@ impl<'a> SegmentSet<'a> {
         let Some(mut stale) = view.changes_until(newest)? else { return Ok(None) };
         stale.extend(journal::names(snapshot, &keys, journal.start..journal.end).map_err(failed)?);
         stale.extend(view.hidden().cloned());
-        Ok((stale.len() <= STALE_DOCUMENTS_MAX).then_some(Self { snapshot, keys, segments, stale }))
+        Ok((stale.len() <= STALE_DOCUMENTS_MAX).then_some(Self { snapshot, keys, index, segments, stale }))
     }
 
     pub(crate) fn reader(&self) -> SegmentReader<'_> {

@@ -1,10 +1,9 @@
-//! Opens the segments of a text index for a reader's timestamp, and finds the documents that have some terms.
+//! Opens the segments of an index for a reader's timestamp, and finds the documents that have some terms.
 
 use super::segments::SegmentSet;
 use crate::error::{Result, failed};
 use crate::replica::reader::View;
 use crate::shard_run::ShardRun;
-use phoenixmldb_store::segments::IndexKeys;
 use phoenixmldb_store::segments::writer::ANY_TERM;
 use phoenixmldb_store::{KvError, index_state, posting};
 use phoenixmldb_types::{DeclaredIndex, DocumentName};
@@ -14,13 +13,13 @@ use std::ops::RangeInclusive;
 
 impl<'a> SegmentSet<'a> {
     /// `None` if the index is not complete on this shard, or too far from the reader's timestamp.
-    pub(crate) fn of_text_index(run: &ShardRun<'_>, view: &'a View<'_>, index: &DeclaredIndex) -> Result<Option<Self>> {
+    pub(crate) fn of_index(run: &ShardRun<'_>, view: &'a View<'_>, index: &DeclaredIndex) -> Result<Option<Self>> {
         let (shard, container) = run.reader.place();
         let snapshot = &*view.snapshot;
         let state = index_state::get(snapshot, shard, container).map_err(failed)?;
         let known = state.as_ref().and_then(|state| state.index(index.key)).filter(|known| known.usable_from.is_some());
         let Some(journal) = known.and_then(|known| known.journal) else { return Ok(None) };
-        Self::open(view, IndexKeys::new(shard, container, index.key), journal)
+        Self::open(view, (shard, container), Some(index.key), journal)
     }
 
     /// The documents whose terms the segments have, but not their positions.

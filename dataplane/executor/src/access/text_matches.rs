@@ -4,15 +4,18 @@
 //! named only when they are wanted.
 
 use super::segments::SegmentSet;
+use super::stored_segment::{StoredSegment, each_equal};
+use crate::cache::segments::{Pair, cached};
+use crate::cache::selections::TextHits;
 use crate::cache::word_positions::{Hit, subject_among};
 use crate::error::{Result, failed};
 use crate::shard_run::ShardRun;
+use fixedbitset::FixedBitSet;
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_store::segments::manifest::Segment;
 use phoenixmldb_store::segments::reader::{SegmentReader, StoredDocument};
-use phoenixmldb_store::segments::texts::Texts;
 use phoenixmldb_store::{KvError, posting};
-use phoenixmldb_types::DeclaredIndex;
+use phoenixmldb_types::{DeclaredIndex, DocumentName};
 use phoenixmldb_xdm::ValueRange;
 use phoenixmldb_xquery::distribute::field_path::FieldPath;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
@@ -20,10 +23,15 @@ use phoenixmldb_xquery::distribute::text_search::{BoundSearch, Goal, Subject, Te
 use phoenixmldb_xquery::fulltext::inverted::{Positions, WordQuery};
 use phoenixmldb_xquery::fulltext::ranking::Statistics;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::slice::from_ref;
+use std::sync::Arc;
 
-/// Each term of a search, and how a text index spells it.
-pub(super) struct Terms<'a>(Vec<(&'a str, String)>);
+/// A search, with each of its terms and how a text index spells it.
+pub(super) struct Terms<'a> {
+    words: Arc<WordQuery>,
+    spellings: Vec<(&'a str, String)>,
+}
 
 impl<'a> Terms<'a> {
     /// `None` unless the index has all terms for all nodes of the condition, whose values are ignored.
@@ -35,31 +43,33 @@ impl<'a> Terms<'a> {
             let ValueRange::Texts(Some(stored), _) = ranges.pop()? else { return None };
             posting::is_stored_whole(&stored).then_some((term, stored))
         };
-        let terms: Vec<_> = words.terms().into_iter().map(spelled).collect::<Option<_>>()?;
-        (!terms.is_empty()).then_some(Self(terms))
+        let spellings: Vec<_> = words.terms().into_iter().map(spelled).collect::<Option<_>>()?;
+        (!spellings.is_empty()).then(|| Self { words: Arc::new(words.clone()), spellings })
     }
 
-    /// The texts of a segment, and the positions of the terms in them. `None` if no term occurs, unless it `needs_texts`.
-    pub(super) fn read(
-        &self,
-        reader: &mut SegmentReader<'_>,
-        segment: &Segment,
-        needs_texts: bool,
-    ) -> std::result::Result<Option<(Texts, Positions)>, KvError> {
+    fn search(&self, stored: &StoredSegment<'_>, reader: &mut SegmentReader<'_>) -> Result<TextHits> {
         let mut lists = Vec::new();
-        for (term, stored) in &self.0 {
-            lists.push(((*term).to_owned(), reader.occurrences(segment, stored..=stored)?));
+        for (term, spelling) in &self.spellings {
+            lists.push(((*term).to_owned(), reader.occurrences(stored.listed, spelling..=spelling).map_err(failed)?));
         }
-        let last = lists.iter().filter_map(|(_, words)| words.last().copied()).max();
-        if last.is_none() && !needs_texts {
-            return Ok(None);
+        let mut hits = TextHits::default();
+        let Some(last) = lists.iter().filter_map(|(_, words)| words.last().copied()).max() else { return Ok(hits) };
+        let table = stored.table()?;
+        if table.starts.last().is_none_or(|words| last >= *words) {
+            return Err(failed(KvError::damaged("text index", "a word is outside of all texts")));
         }
-        let mut texts = reader.texts(segment)?;
-        if last >= Some(texts.words()) {
-            return Err(KvError::damaged("text index", "a word is outside of all texts"));
-        }
-        let positions = Positions::new(lists, std::mem::take(&mut texts.starts));
-        Ok(Some((texts, positions)))
+        let positions = Positions::new(lists, table.starts.clone());
+        positions.each_candidate(&self.words, &mut |found| hits.push(&found, table.texts.document_of(found.text)));
+        Ok(hits)
+    }
+
+    /// The statistics, the total, the facets and the page of a search are separate fragments, which share these.
+    pub(super) fn hits(&self, stored: &StoredSegment<'_>, reader: &mut SegmentReader<'_>) -> Result<Arc<TextHits>> {
+        cached(&stored.reader.caches.selections.searches, (stored.key(), self.words.clone()), || {
+            let hits = self.search(stored, reader)?;
+            let bytes = hits.heap_bytes() + self.words.heap_bytes();
+            Ok((Arc::new(hits), bytes))
+        })
     }
 }
 
@@ -84,15 +94,6 @@ impl<'a> IndexedSearch<'a> {
             Some(Self { search, bound, index, path, terms })
         })
     }
-
-    /// For each path of a segment, whether it leads to a field.
-    fn selected_paths(&self, texts: &Texts) -> Vec<bool> {
-        let mut progress = vec![self.path.at_document()];
-        for step in &texts.steps {
-            progress.push(self.path.at_child(progress[step.parent as usize], &step.name, step.is_attribute));
-        }
-        progress.into_iter().map(|progress| self.path.selects(progress)).collect()
-    }
 }
 
 /// A field that matches.
@@ -116,19 +117,19 @@ pub(crate) struct StoredMatches<'a> {
     index: &'a SegmentSet<'a>,
     subject: Subject,
     /// In the order of the texts. Empty if the search asks for statistics.
-    segments: Vec<(&'a Segment, Vec<Match>)>,
+    segments: Vec<(StoredSegment<'a>, Vec<Match>)>,
     /// Only if the search asks for them.
     pub(crate) statistics: Statistics,
 }
 
 impl<'a> StoredMatches<'a> {
-    pub(crate) fn find(run: &ShardRun<'_>, index: &'a SegmentSet<'a>, wanted: &IndexedSearch<'_>) -> Result<Self> {
+    pub(crate) fn find(run: &ShardRun<'a>, index: &'a SegmentSet<'a>, wanted: &IndexedSearch<'_>) -> Result<Self> {
         let mut this =
             Self { index, subject: wanted.search.subject, segments: Vec::new(), statistics: Statistics::default() };
         let mut reader = index.reader();
-        for segment in &index.segments {
+        for stored in index.all(run.reader) {
             run.task.checkpoint()?;
-            this.search(&mut reader, segment, wanted).map_err(failed)?;
+            this.search(&mut reader, stored, wanted)?;
         }
         Ok(this)
     }
@@ -136,32 +137,65 @@ impl<'a> StoredMatches<'a> {
     fn search(
         &mut self,
         reader: &mut SegmentReader<'_>,
-        segment: &'a Segment,
+        stored: StoredSegment<'a>,
         wanted: &IndexedSearch<'_>,
-    ) -> std::result::Result<(), KvError> {
+    ) -> Result<()> {
         let is_statistics = matches!(wanted.search.goal, Goal::Statistics);
-        let Some((texts, positions)) = wanted.terms.read(reader, segment, is_statistics)? else { return Ok(()) };
-        let removed = reader.removed(segment, &self.index.stale)?;
-        let selected = wanted.selected_paths(&texts);
-        let is_field = |text: usize| selected[texts.paths[text] as usize] && !removed.contains(texts.document_of(text));
-        if is_statistics {
-            for text in (0..texts.paths.len()).filter(|text| is_field(*text)) {
-                self.statistics.texts += 1;
-                self.statistics.words += positions.length(text) as u64;
-            }
+        let hits = wanted.terms.hits(&stored, reader)?;
+        if hits.all.is_empty() && !is_statistics {
+            return Ok(());
         }
-        let mut matches = Vec::new();
-        positions.each_candidate(&wanted.bound.words, &mut |found| match is_field(found.text) {
-            true if is_statistics => self.statistics.add_occurrences(found.counts),
-            true if found.is_match => {
-                let document = texts.document_of(found.text);
-                let score = wanted.search.score(wanted.bound, found.counts, positions.length(found.text));
-                matches.push(Match { document, text: found.text as u32 - texts.first_texts[document as usize], score });
-            }
-            _ => {}
-        });
-        self.segments.push((segment, matches));
+        let table = stored.table()?;
+        let removed = reader.removed(stored.listed, &self.index.stale).map_err(failed)?;
+        let selected = table.selected_paths(wanted.path);
+        let fields = hits.all.iter().filter(|hit| selected[table.path_of(hit.text)] && !removed.contains(hit.document));
+        if !is_statistics {
+            let found = fields.filter(|hit| hit.is_match).map(|hit| Match {
+                document: hit.document,
+                text: hit.text - table.texts_of(hit.document).start,
+                score: wanted.search.score(wanted.bound, hits.counts(hit), table.length(hit.text) as usize),
+            });
+            self.segments.push((stored, found.collect()));
+            return Ok(());
+        }
+        fields.for_each(|hit| self.statistics.add_phrases(hits.counts(hit).map(|(phrase, _)| phrase)));
+        for ((texts, words), _) in table.totals.iter().zip(&selected).filter(|(_, is_field)| **is_field) {
+            self.statistics.texts += texts;
+            self.statistics.words += words;
+        }
+        for text in removed
+            .members()
+            .flat_map(|document| table.texts_of(document))
+            .filter(|text| selected[table.path_of(*text)])
+        {
+            self.statistics.texts -= 1;
+            self.statistics.words -= u64::from(table.length(text));
+        }
         Ok(())
+    }
+
+    /// The documents of a segment with columns that have a match, or of which the index knows nothing.
+    pub(crate) fn documents_in(&self, columns: &StoredSegment<'_>) -> Result<FixedBitSet> {
+        let mut documents = FixedBitSet::with_capacity(columns.listed.documents as usize);
+        documents.extend(columns.numbers(&self.index.stale)?.into_iter().map(|number| number as usize));
+        for (stored, matches) in self.segments.iter().filter(|(_, matches)| !matches.is_empty()) {
+            let add = |_: &Match, pair: &Pair| documents.insert(pair.in_columns as usize);
+            each_equal(matches, &stored.pairs_with(columns)?, |found, pair| found.document.cmp(&pair.in_index), add);
+        }
+        Ok(documents)
+    }
+
+    /// The same for documents that are not in the columns.
+    pub(crate) fn documents_among(&self, names: &BTreeSet<DocumentName>) -> Result<Vec<DocumentName>> {
+        let mut is_found = Vec::from_iter(names.iter().map(|name| self.index.stale.contains(name)));
+        let mut reader = self.index.reader();
+        for (stored, matches) in self.segments.iter().filter(|(_, matches)| !matches.is_empty()) {
+            let check = |place: usize, number: u32| {
+                is_found[place] |= matches.binary_search_by_key(&number, |found| found.document).is_ok()
+            };
+            reader.find(stored.listed, names, check).map_err(failed)?;
+        }
+        Ok(names.iter().zip(is_found).filter(|(_, is_found)| *is_found).map(|(name, _)| name.clone()).collect())
     }
 
     /// The number of fields that match.
@@ -195,7 +229,7 @@ impl<'a> StoredMatches<'a> {
             return Ok(count);
         }
         let mut reader = self.index.reader();
-        for (segment, matches) in &self.segments {
+        for (StoredSegment { listed: segment, .. }, matches) in &self.segments {
             let several: Vec<&[Match]> = by_document(matches).filter(|matches| matches.len() > 1).collect();
             self.each_document(&mut reader, segment, &several, |_, mut subjects| {
                 subjects.sort_unstable_by_key(|(row, _)| *row);
@@ -214,7 +248,7 @@ impl<'a> StoredMatches<'a> {
         let least =
             if is_complete { 0.0 } else { *scores.select_nth_unstable_by(wanted, |one, other| other.total_cmp(one)).1 };
         let mut reader = self.index.reader();
-        for (segment, matches) in &self.segments {
+        for (StoredSegment { listed: segment, .. }, matches) in &self.segments {
             let mut documents: Vec<&[Match]> =
                 by_document(matches).filter(|matches| best_score(matches) >= least).collect();
             if documents.len() > wanted {

@@ -1,5 +1,6 @@
 //! Caches the decoded parts of segments with columns, and records which columns queries want.
 
+use super::segments::SegmentKey;
 use crate::limits::{COLUMN_DEMAND_MS, COLUMN_PART_BYTES};
 use parking_lot::Mutex;
 use phoenixmldb_columns::{DecodedPart, PartKey};
@@ -8,15 +9,6 @@ use phoenixmldb_types::{ContainerId, ShardId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
-
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct SegmentKey {
-    pub(crate) shard: ShardId,
-    pub(crate) container: ContainerId,
-    /// The number of the replica's state, which changes when a snapshot replaces it.
-    pub(crate) state: u64,
-    pub(crate) id: u64,
-}
 
 pub struct ColumnCache {
     pub(crate) parts: Cache<(SegmentKey, PartKey), DecodedPart>,

@@ -8,8 +8,9 @@
 //! | `dead_ranges` | where there are only deleted documents or retired postings | see `container` |
 //! | `values`, `value_keys` | which documents have a value | see `container` |
 //! | `columns` | decoded parts of segments | always: a segment never changes |
+//! | `segments` | their names, texts and vectors, and the documents that two share | always |
 //! | `tail` | the versions of the documents that are not in a segment yet | see `container` |
-//! | `selections` | what a condition or search has found in a segment | always; a search at one timestamp |
+//! | `selections` | what a condition or search has found in a segment | always |
 //! | `projection` | the parts of all documents that a query reads | see `container` |
 //! | `word_positions` | where each word occurs in the searched nodes | see `container` |
 //!
@@ -22,6 +23,7 @@ pub(crate) mod dead_ranges;
 pub(crate) mod documents;
 pub(crate) mod outlines;
 pub(crate) mod projection;
+pub(crate) mod segments;
 pub(crate) mod selections;
 mod shared_names;
 pub(crate) mod tail;
@@ -31,9 +33,9 @@ pub(crate) mod word_positions;
 
 use crate::limits::{
     DEAD_RANGES_BYTES, DECODED_PER_COLUMN_BYTES, DECODED_PER_OUTLINE_BYTES, DECODED_PER_POSITION_BYTES,
-    DECODED_PER_PROJECTION_BYTES, DECODED_PER_SELECTION_BYTES, DECODED_PER_SMALL_CONTAINER_BYTES,
-    DECODED_PER_VALUE_BYTES, PROJECTION_SEGMENT_BYTES_MAX, PROJECTION_SEGMENTS_MIN, SMALL_CONTAINER_BYTES_MAX,
-    TAILS_BYTES,
+    DECODED_PER_PROJECTION_BYTES, DECODED_PER_SEGMENT_TABLE_BYTES, DECODED_PER_SELECTION_BYTES,
+    DECODED_PER_SMALL_CONTAINER_BYTES, DECODED_PER_VALUE_BYTES, PROJECTION_SEGMENT_BYTES_MAX, PROJECTION_SEGMENTS_MIN,
+    SMALL_CONTAINER_BYTES_MAX, TAILS_BYTES, VECTORS_PER_DECODED_BYTES,
 };
 use crate::metrics::Counters;
 use columns::ColumnCache;
@@ -47,6 +49,7 @@ use phoenixmldb_store::dead_ranges::DeadRanges;
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId};
 use phoenixmldb_xquery::distribute::projection::Parts;
 use projection::ProjectionEntry;
+use segments::SegmentCaches;
 use selections::Selections;
 use shared_names::SharedNames;
 use tail::TailVersions;
@@ -64,6 +67,7 @@ pub struct Caches {
     pub counts: Counts,
     pub(crate) values: ContainerCache<ValueSource, CachedValues>,
     pub columns: ColumnCache,
+    pub(crate) segments: SegmentCaches,
     pub(crate) selections: Selections,
     pub(crate) tails: ContainerCache<(), TailVersions>,
     pub(crate) dead_ranges: ContainerCache<DeadRangesKey, DeadRanges>,
@@ -92,6 +96,10 @@ impl Caches {
             tails: ContainerCache::new("tails", TAILS_BYTES),
             values: ContainerCache::new("values", decoded_bytes / DECODED_PER_VALUE_BYTES),
             columns: ColumnCache::new(decoded_bytes / DECODED_PER_COLUMN_BYTES),
+            segments: SegmentCaches::new(
+                decoded_bytes / DECODED_PER_SEGMENT_TABLE_BYTES,
+                decoded_bytes.saturating_mul(VECTORS_PER_DECODED_BYTES),
+            ),
             selections: Selections::new(decoded_bytes / DECODED_PER_SELECTION_BYTES),
             projections: ContainerCache::new("projections", projection_bytes),
             positions: ContainerCache::new("positions", decoded_bytes / DECODED_PER_POSITION_BYTES),
@@ -106,6 +114,7 @@ impl Caches {
         self.dead_ranges.evict_containers(is_deleted);
         self.columns.evict_containers(is_deleted);
         self.tails.evict_containers(is_deleted);
+        self.segments.evict_containers(is_deleted);
         self.selections.evict_containers(is_deleted);
         self.projections.evict_containers(is_deleted);
         self.positions.evict_containers(is_deleted);

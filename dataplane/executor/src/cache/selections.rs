@@ -1,26 +1,55 @@
 //! What conditions and searches have selected in a segment. The total, the facets and the page of one variable are separate fragments,
 //! which so compute their common selection once.
 
-use super::columns::SegmentKey;
+use super::segments::SegmentKey;
 use crate::limits::{SELECTION_BYTES, SHARED_CONDITION_VALUES_MAX};
 use fixedbitset::FixedBitSet;
-use phoenixmldb_columns::{SearchedPath, TextMatches};
 use phoenixmldb_memory::cache::Cache;
-use phoenixmldb_types::{ContainerId, IndexKey, Timestamp};
+use phoenixmldb_types::ContainerId;
 use phoenixmldb_xdm::ValueRange;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
-use phoenixmldb_xquery::fulltext::inverted::WordQuery;
+use phoenixmldb_xquery::fulltext::inverted::{Candidate, WordQuery};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Range;
 use std::sync::Arc;
 
-/// Text indexes change independently of the segment, so their matches hold for one timestamp.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub(crate) struct SearchKey {
-    pub(crate) segment: SegmentKey,
-    pub(crate) read_ts: Timestamp,
-    pub(crate) index: IndexKey,
-    pub(crate) words: WordQuery,
-    pub(crate) path: SearchedPath,
+/// A text that contains some phrase of a search.
+pub(crate) struct TextHit {
+    pub(crate) text: u32,
+    pub(crate) document: u32,
+    pub(crate) is_match: bool,
+    /// Its part of [`TextHits::counts`].
+    counts: Range<u32>,
+}
+
+/// What a search has found in a segment of a text index, including its removed documents.
+#[derive(Default)]
+pub(crate) struct TextHits {
+    /// In the order of the texts.
+    pub(crate) all: Vec<TextHit>,
+    /// Scored phrases, each with how often a text contains it.
+    counts: Vec<(u32, u32)>,
+}
+
+impl TextHits {
+    pub(crate) fn push(&mut self, found: &Candidate<'_>, document: u32) {
+        let first = self.counts.len() as u32;
+        self.counts.extend(
+            (0..).zip(found.counts).filter(|(_, count)| **count > 0).map(|(phrase, count)| (phrase, *count as u32)),
+        );
+        let counts = first..self.counts.len() as u32;
+        self.all.push(TextHit { text: found.text as u32, document, is_match: found.is_match, counts });
+    }
+
+    /// The scored phrases of a hit, each with its count.
+    pub(crate) fn counts(&self, hit: &TextHit) -> impl Iterator<Item = (usize, usize)> + use<'_> {
+        let own = &self.counts[hit.counts.start as usize..hit.counts.end as usize];
+        own.iter().map(|(phrase, count)| (*phrase as usize, *count as usize))
+    }
+
+    pub(crate) fn heap_bytes(&self) -> usize {
+        self.all.capacity() * size_of::<TextHit>() + self.counts.capacity() * size_of::<(u32, u32)>()
+    }
 }
 
 struct Selected {
@@ -31,7 +60,7 @@ struct Selected {
 
 pub(crate) struct Selections {
     conditions: Cache<(SegmentKey, u64), Arc<Selected>>,
-    searches: Cache<SearchKey, TextMatches>,
+    pub(crate) searches: Cache<(SegmentKey, Arc<WordQuery>), Arc<TextHits>>,
 }
 
 fn hash_of(condition: &Condition) -> u64 {
@@ -88,25 +117,8 @@ impl Selections {
         Some(documents)
     }
 
-    /// As [`Self::of_condition`]. Two reads of the newest versions may see different ones, and share nothing.
-    pub(crate) fn of_search(&self, key: SearchKey, find: impl FnOnce() -> Option<TextMatches>) -> Option<TextMatches> {
-        if key.read_ts == Timestamp::MAX {
-            return find();
-        }
-        self.searches.get(&key).or_else(|| {
-            let matches = find()?;
-            let key_bytes = key.words.heap_bytes() + size_of_val(&key.path.names[..]);
-            self.searches.insert(
-                key,
-                matches.clone(),
-                key_bytes + size_of_val(&matches.found[..]) + size_of_val(&matches.unknown[..]),
-            );
-            Some(matches)
-        })
-    }
-
     pub(crate) fn evict_containers(&self, is_deleted: &dyn Fn(ContainerId) -> bool) {
         self.conditions.retain(|(segment, _)| !is_deleted(segment.container));
-        self.searches.retain(|key| !is_deleted(key.segment.container));
+        self.searches.retain(|(segment, _)| !is_deleted(segment.container));
     }
 }

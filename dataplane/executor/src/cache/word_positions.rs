@@ -204,7 +204,7 @@ impl WordPositions {
             statistics.words += part.words;
             part.segment.positions.each_candidate(query, &mut |found| {
                 if part.is_current[part.segment.fields.all[found.text].document] {
-                    statistics.add_occurrences(found.counts);
+                    statistics.add_phrases((0..found.counts.len()).filter(|phrase| found.counts[*phrase] > 0));
                 }
             });
         }

@@ -1,8 +1,10 @@
-//! Fills one segment of a text index or of columns, from documents or from other segments.
+//! Fills one segment of an index or of columns, from documents or from other segments.
 
 use super::segment_plan::{Effort, FULL_PPM};
 use super::stored_postings::{IndexingError, postings_of, undecodable};
+use super::vectors::add_vectors;
 use crate::limits::{SEGMENT_FILL_PPM_MIN, SWEPT_CACHED_DOCUMENTS_MAX};
+use crate::vectors::row_bytes;
 use phoenixmldb_columns::limits::{SHREDDED_BYTES_MAX, SHREDDED_NODES_MAX};
 use phoenixmldb_columns::{self as columns, ColumnWriter, Decode, DecodedPart, PartKey, PartSource};
 use phoenixmldb_protocol::indexing::indexer::Indexer;
@@ -30,7 +32,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy)]
 pub enum SegmentContents<'a> {
-    Words(&'a DeclaredIndex),
+    /// A text index or a vector index.
+    Index(&'a DeclaredIndex),
     /// In this format if they are written. Until the upgrade is finalized it is outdated, and a new segment only lists its documents
     /// as irregular: nodes of the previous release then read the documents, and the journal stays short.
     Columns(ColumnFormat),
@@ -44,13 +47,13 @@ impl SegmentContents<'_> {
 
     pub(super) fn format(self) -> ColumnFormat {
         match self {
-            Self::Words(_) => ColumnFormat::default(),
+            Self::Index(_) => ColumnFormat::default(),
             Self::Columns(format) => format,
         }
     }
 }
 
-/// A text index, or the columns of a container, on one shard.
+/// An index, or the columns of a container, on one shard.
 #[derive(Clone, Copy)]
 pub struct SegmentSource<'a> {
     pub view: &'a dyn Snapshot,
@@ -74,12 +77,12 @@ impl PartSource for StoredParts<'_> {
 
 #[allow(clippy::large_enum_variant, reason = "there is one at a time")]
 enum Writer<'a> {
-    Words(&'a DeclaredIndex, SegmentWriter),
+    Index(&'a DeclaredIndex, SegmentWriter),
     /// With the documents that have been added.
     Columns(ColumnWriter, Vec<DocumentName>),
 }
 
-fn add_words(
+fn add_to_index(
     writer: &mut SegmentWriter,
     index: &DeclaredIndex,
     view: &dyn Snapshot,
@@ -87,12 +90,17 @@ fn add_words(
     name: &DocumentName,
     info: &VersionInfo,
 ) -> Result<(), DamagedBlock> {
+    let mut tree = None;
     if info.text_bytes <= DOCUMENT_BYTES_MAX as u64 && index.is_current() {
         let content = content::load(view, document, info, usize::MAX)?;
-        let tree = content.to_tree(None).map_err(|error| undecodable(0, &error))?;
-        if add_texts(writer, index, name, &tree) {
-            return Ok(());
-        }
+        tree = Some(content.to_tree(None).map_err(|error| undecodable(0, &error))?);
+    }
+    if let Some(dimensions) = index.definition.dimensions() {
+        add_vectors(writer, index, dimensions, name, tree.as_ref());
+        return Ok(());
+    }
+    if tree.is_some_and(|tree| add_texts(writer, index, name, &tree)) {
+        return Ok(());
     }
     let (postings, _) = postings_of(view, document, info, &mut Indexer::of_one(index))?;
     let terms = postings.entries.iter().map(|posting| posting.to_text().unwrap_or_else(|| ANY_TERM.to_owned()));
@@ -147,7 +155,7 @@ impl<'a> Draft<'a> {
             versions: VisibleVersions::new(source.view, range.clone(), Timestamp::MAX, caching),
             blocks: ReadAhead::new(source.view, families, range, caching),
             writer: match source.contents {
-                SegmentContents::Words(index) => Writer::Words(index, SegmentWriter::default()),
+                SegmentContents::Index(index) => Writer::Index(index, SegmentWriter::default()),
                 SegmentContents::Columns(_) => Writer::Columns(ColumnWriter::default(), Vec::new()),
             },
             effort: Effort::default(),
@@ -168,8 +176,8 @@ impl<'a> Draft<'a> {
     fn add_content(&mut self, name: &DocumentName, info: &VersionInfo) -> Result<(), DamagedBlock> {
         let document = keyspace::document(self.source.shard, self.source.container, name);
         match &mut self.writer {
-            Writer::Words(index, writer) => {
-                add_words(writer, index, &self.blocks, &document, name, info)?;
+            Writer::Index(index, writer) => {
+                add_to_index(writer, index, &self.blocks, &document, name, info)?;
                 self.effort.written_bytes = writer.bytes() as u64;
             }
             Writer::Columns(writer, names) => {
@@ -226,9 +234,12 @@ impl<'a> Draft<'a> {
     ) -> Result<(), IndexingError> {
         let view = self.source.view;
         let mut reader = SegmentReader::new(view, keys);
-        let has_words = matches!(self.writer, Writer::Words(..));
+        let row_bytes = match &self.writer {
+            Writer::Index(index, _) => Some(index.definition.dimensions().map_or(0, row_bytes)),
+            Writer::Columns(..) => None,
+        };
         let mut words =
-            Vec::from_iter(merged.iter().map(|listed| has_words.then(|| MergeSource::read(&mut reader, listed).ok())?));
+            Vec::from_iter(merged.iter().map(|listed| MergeSource::read(&mut reader, listed, row_bytes?).ok()));
         let parts = Vec::from_iter(merged.iter().map(|listed| StoredParts { view, keys, segment: listed.id }));
         let segments = Vec::from_iter(merged.iter().zip(&parts).map(|(listed, parts)| {
             let is_current = listed.format.is_current() && self.source.contents.format().is_current();
@@ -241,7 +252,7 @@ impl<'a> Draft<'a> {
             }
             checkpoint();
             match (&mut self.writer, &mut words[segment], &mut columns[segment]) {
-                (Writer::Words(_, writer), Some(source), _) => {
+                (Writer::Index(_, writer), Some(source), _) => {
                     source.copy(document, &name, writer);
                     self.effort.written_bytes = writer.bytes() as u64;
                 }
@@ -291,7 +302,7 @@ impl<'a> Draft<'a> {
         }
         manifest.segments.retain(|segment| segment.removed < segment.documents);
         let (documents, inexact, parts) = match self.writer {
-            Writer::Words(_, writer) => (writer.documents(), writer.inexact(), writer.finish()),
+            Writer::Index(_, writer) => (writer.documents(), writer.inexact(), writer.finish()),
             Writer::Columns(writer, names) => {
                 (names.len() as u32, writer.irregular(), column_parts::encode(names, writer.finish().0))
             }

@@ -5,6 +5,7 @@ mod draft;
 mod segment_plan;
 mod segments;
 mod stored_postings;
+mod vectors;
 
 pub use column_check::check_columns;
 pub use draft::{SegmentContents, SegmentSource};

@@ -61,7 +61,7 @@ impl<'a> SegmentSource<'a> {
             SegmentContents::Columns(_) => {
                 (IndexKey(0), IndexKeys::of_columns(shard, container), columns::get(view, shard, container)?)
             }
-            SegmentContents::Words(index) => {
+            SegmentContents::Index(index) => {
                 let known = index_state::get(view, shard, container)?.and_then(|state| state.index(index.key).copied());
                 let state = known.and_then(|known| {
                     Some(SegmentState {

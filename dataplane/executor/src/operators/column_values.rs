@@ -5,8 +5,8 @@
 
 use super::writer::Writer;
 use crate::access::column_searches::{ColumnSearches, SegmentSearches};
-use crate::access::columns::StoredSegment;
 use crate::access::scan::{Scan, Scanned};
+use crate::access::stored_segment::StoredSegment;
 use crate::error::Result;
 use crate::limits::{COLUMN_NAMES_AHEAD_MAX, COLUMN_VALUES_HELD_MAX};
 use crate::scale::scaled;
@@ -78,7 +78,7 @@ impl<'a> PlainDocuments<'a> {
 pub(super) struct ValueSender<'a, 'p> {
     pub(super) run: &'a ShardRun<'a>,
     pub(super) evaluation: Evaluation<'p>,
-    pub(super) searches: &'a ColumnSearches<'a>,
+    pub(super) searches: &'p ColumnSearches<'a>,
     /// The most items that a document has given in the first pass.
     pub(super) items_max: usize,
 }
@@ -114,8 +114,8 @@ impl ValueSender<'_, '_> {
 
     fn values(&mut self, stored: &StoredSegment<'_>, places: &[Place]) -> Vec<(u32, Sequence)> {
         let Ok(segment) = Segment::open(stored, stored.listed.documents) else { return Vec::new() };
-        let texts = SegmentSearches { searches: self.searches, stored };
         let numbers: Vec<u32> = places.iter().map(|place| place.number).collect();
+        let texts = SegmentSearches::new(self.searches, stored, &numbers);
         self.evaluation.of_segment(&segment, &texts).values(&numbers)
     }
 

@@ -11,8 +11,9 @@ use super::join::JoinedContainers;
 use super::projected::{Outcome, Reducer};
 use crate::access::candidates::Candidates;
 use crate::access::column_searches::{ColumnSearches, SegmentSearches};
-use crate::access::columns::{self, StoredSegment};
-use crate::access::{index_lookup, projection, tail};
+use crate::access::stored_segment::StoredSegment;
+use crate::access::text_matches::StoredMatches;
+use crate::access::{columns, index_lookup, projection, tail};
 use crate::error::Result;
 use crate::fragment::IndexCondition;
 use crate::limits::{
@@ -32,7 +33,7 @@ use phoenixmldb_xquery::distribute::columnar::{ColumnPlan, Goal};
 use std::collections::BTreeSet;
 
 /// Whether the results are values and keys, rather than items or documents.
-pub(super) fn is_reduced(run: &ShardRun<'_>) -> bool {
+pub(crate) fn is_reduced(run: &ShardRun<'_>) -> bool {
     let fragment = run.fragment;
     let reduces = match fragment.plan.reduction {
         Reduction::None => fragment.plan.combine.is_some() && (run.request().aggregate || run.is_estimate()),
@@ -85,12 +86,12 @@ fn spend(left: &mut usize, documents: usize) -> bool {
     left.checked_sub(documents).map(|rest| *left = rest).is_some()
 }
 
-struct ColumnScan<'a> {
+struct ColumnScan<'s, 'a> {
     run: &'a ShardRun<'a>,
     conditions: Vec<ColumnCondition<'a>>,
     /// What indexes name for the conditions that columns cannot check.
     named: Candidates,
-    searches: &'a ColumnSearches<'a>,
+    searches: &'s ColumnSearches<'a>,
     /// `None` for a selection and for an estimate.
     reducer: Option<Reducer<'a>>,
     /// `None` unless values are sent.
@@ -101,14 +102,18 @@ struct ColumnScan<'a> {
 }
 
 /// For an estimate, the outcome is the documents that would be read, and the summary counts known matches as items.
-pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Result<Outcome> {
+/// `hits` are those of a search without which the fragment finds nothing.
+pub(crate) fn over_columns(
+    run: &ShardRun<'_>,
+    hits: Option<&StoredMatches<'_>>,
+    joined: &JoinedContainers,
+) -> Result<Outcome> {
     let view = run.reader.view()?;
     let fragment = run.fragment;
     let Some((set, plan)) = columns::open(run, &view)?.zip(fragment.plan.columnar.as_ref()) else {
         return Ok(Outcome::Declined);
     };
-    let segments: Vec<_> =
-        set.segments.iter().map(|listed| StoredSegment { reader: run.reader, set: &set, listed }).collect();
+    let segments = Vec::from_iter(set.all(run.reader));
     let in_folder: Vec<FixedBitSet> = segments.iter().map(StoredSegment::in_folder).collect::<Result<_>>()?;
     let documents: usize = in_folder.iter().map(|documents| documents.count_ones(..)).sum();
     let few = scaled(SELECTED_DOCUMENTS_MIN);
@@ -127,14 +132,15 @@ pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Res
     let mut named = Candidates::default();
     // The evaluation runs the searches anyway, so listing their candidates pays only if nothing else narrows the scan.
     let is_needed = |condition: &&IndexCondition| {
-        !condition.is_in_columns && (conditions.is_empty() || !condition.index.definition.has_word_positions())
+        !condition.is_in_columns
+            && (conditions.is_empty() && hits.is_none() || !condition.index.definition.has_word_positions())
     };
     let unchecked = Vec::from_iter(fragment.index_conditions.iter().filter(is_needed));
     index_lookup::narrow(run, &view, &unchecked, POSTINGS_READ_MAX.min(documents / NAMED_PART_MAX), &mut named)?;
-    let searches = ColumnSearches::new(run, &view);
+    let searches = ColumnSearches::new(run, &view, plan, &fragment.column_searches);
     let mut scan = ColumnScan {
         run,
-        allowance: Allowance::new(run, documents, conditions.len() == fragment.conditions.len())?,
+        allowance: Allowance::new(run, documents, hits.is_some() || conditions.len() == fragment.conditions.len())?,
         conditions,
         named,
         searches: &searches,
@@ -144,11 +150,14 @@ pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Res
             None
         },
         plain: sends_values(run, plan).then(Plain::default),
-        unread: Vec::from_iter(set.stale.iter().cloned()),
+        unread: match hits {
+            Some(hits) => hits.documents_among(&set.stale)?,
+            None => Vec::from_iter(set.stale.iter().cloned()),
+        },
     };
     let mut plain = PlainDocuments::default();
     for (stored, documents) in segments.iter().zip(in_folder).filter(|(_, documents)| !documents.is_clear()) {
-        match scan.add_segment(stored, documents, evaluation.as_mut()) {
+        match scan.add_segment(stored, documents, hits, evaluation.as_mut()) {
             Ok(true) => {}
             Ok(false) => return Ok(Outcome::Declined),
             // The documents may be intact although a segment is not.
@@ -201,21 +210,28 @@ fn with_results(run: &ShardRun<'_>, tail: Vec<DocumentName>) -> Result<Vec<Docum
 }
 
 // The methods that add something return false if the scan declines.
-impl ColumnScan<'_> {
+impl ColumnScan<'_, '_> {
     fn add_segment(
         &mut self,
         stored: &StoredSegment<'_>,
         mut documents: FixedBitSet,
+        hits: Option<&StoredMatches<'_>>,
         evaluation: Option<&mut Evaluation<'_>>,
     ) -> Result<bool> {
         self.run.task.checkpoint()?;
+        if let Some(hits) = hits {
+            documents.intersect_with(&hits.documents_in(stored)?);
+        }
         if let Some(names) = &self.named.names {
             documents.intersect_with(&stored.numbers(names)?.into_iter().map(|number| number as usize).collect());
+        }
+        if documents.is_clear() {
+            return Ok(true);
         }
         let opened = Segment::open(stored, stored.listed.documents);
         let segment = opened.as_ref().ok();
         let candidates = stored.candidates(segment, documents, &self.conditions)?;
-        let texts = SegmentSearches { searches: self.searches, stored };
+        let texts = SegmentSearches::new(self.searches, stored, &candidates);
         let mut evaluation = evaluation
             .zip(segment)
             .filter(|_| !candidates.is_empty())

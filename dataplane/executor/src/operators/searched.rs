@@ -5,6 +5,8 @@
 //!  the best N           the positions give the scores; the rest of the fragment runs over the best hits
 //!  anything else        the rest of the fragment runs over all hits
 //! ```
+//!
+//! With a text index, the columns evaluate the hits instead if they can, and then no document is read.
 
 use super::aggregate::accumulate;
 use super::columnar::{is_reduced, over_columns};
@@ -18,7 +20,9 @@ use crate::access::text_matches::{IndexedSearch, StoredMatches};
 use crate::access::word_positions::{self, PositionsLookup};
 use crate::cache::word_positions::{Hit, WordPositions};
 use crate::error::{Result, failed, query_error};
-use crate::limits::{FIRST_BYTES_KEPT_MAX, LISTED_HITS_MAX, RANKED_HITS_GROWTH_FACTOR, SELECTED_DOCUMENTS_MIN};
+use crate::limits::{
+    FIRST_BYTES_KEPT_MAX, LISTED_HITS_MAX, RANKED_HITS_GROWTH_FACTOR, SEARCHED_DOCUMENTS_MIN, SELECTED_DOCUMENTS_MIN,
+};
 use crate::replica::reader::Selection;
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
@@ -29,6 +33,7 @@ use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::text_search::{BoundSearch, Goal, TextSearch};
 use phoenixmldb_xquery::distribute::{Combine, DocumentQuery, Reduction};
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// The words of a shard: those in a text index, if one is used, and those of all other documents.
 struct Words<'a> {
@@ -60,7 +65,8 @@ fn in_document_order(mut hits: Vec<Hit<'_>>) -> Vec<Hit<'_>> {
 
 impl<'a> Words<'a> {
     fn in_memory(&self) -> Vec<Hit<'a>> {
-        let score = |counts: &[usize], length: usize| self.search.score(self.bound, counts, length);
+        let score =
+            |counts: &[usize], length: usize| self.search.score(self.bound, counts.iter().copied().enumerate(), length);
         self.positions.hits(&self.bound.words, self.search.subject, &score)
     }
 
@@ -146,10 +152,16 @@ pub(crate) fn over_positions(
     Words { search: lookup.search, bound: lookup.bound, stored: None, positions, candidates }.answer(run)
 }
 
-/// Whether columns can evaluate or rule out hits, whose documents then need not be read.
-fn may_spare_hits(run: &ShardRun<'_>) -> bool {
+/// The most hits that are faster to read than to leave to the columns. `None` if those can neither evaluate nor rule out any.
+fn read_hits_max(run: &ShardRun<'_>) -> Result<Option<usize>> {
     let is_translated = run.fragment.plan.columnar.as_ref().is_some_and(|plan| plan.obstacle.is_none());
-    is_reduced(run) && is_translated || run.fragment.conditions.iter().any(Condition::is_of_node_values)
+    let small_documents = match is_reduced(run) && is_translated {
+        true => Some(SEARCHED_DOCUMENTS_MIN),
+        false => {
+            run.fragment.conditions.iter().any(Condition::is_of_node_values).then(|| scaled(SELECTED_DOCUMENTS_MIN))
+        }
+    };
+    small_documents.map(|documents| columns::in_own_documents(run, documents)).transpose()
 }
 
 pub(crate) fn over_text_index(
@@ -160,7 +172,7 @@ pub(crate) fn over_text_index(
 ) -> Result<Outcome> {
     let IndexedSearch { search, bound, .. } = *wanted;
     let view = run.reader.view()?;
-    let Some(mut index) = SegmentSet::of_text_index(run, &view, wanted.index)? else { return Ok(Outcome::Declined) };
+    let Some(mut index) = SegmentSet::of_index(run, &view, wanted.index)? else { return Ok(Outcome::Declined) };
     let inexact = index.inexact().map_err(failed)?;
     // These documents are large. Scores need all of them, but other searches only those that have their terms.
     if !inexact.is_empty() && matches!(search.goal, Goal::Count | Goal::Hits(_)) {
@@ -168,11 +180,12 @@ pub(crate) fn over_text_index(
     }
     index.stale.extend(inexact);
     let stored = StoredMatches::find(run, &index, wanted)?;
-    if matches!(search.goal, Goal::Hits(_))
-        && may_spare_hits(run)
-        && stored.fields() > columns::cost_in_documents(run, SELECTED_DOCUMENTS_MIN)?
+    if matches!(search.goal, Goal::Hits(_) | Goal::Ranked { .. })
+        && stored.fields() > 0
+        && read_hits_max(run)?.is_some_and(|most| stored.fields() > most)
     {
-        match over_columns(run, joined)? {
+        run.reader.caches.columns.record_demand(run.reader.replica.shard, run.reader.container, Instant::now());
+        match over_columns(run, Some(&stored), joined)? {
             Outcome::Declined => {}
             outcome => return Ok(outcome),
         }

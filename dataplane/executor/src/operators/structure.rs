@@ -1,6 +1,7 @@
 //! Summarizes the paths and values of a shard's documents: from the columns where it can, and otherwise from the blocks.
 
-use crate::access::columns::{self, StoredSegment};
+use crate::access::columns::{self};
+use crate::access::stored_segment::StoredSegment;
 use crate::error::{Result, failed};
 use crate::limits::STRUCTURE_PART_BYTES_MAX;
 use crate::replica::reader::Selection;

@@ -1,7 +1,9 @@
 //! Builds the columns of the shards that are led here, keeps them up to date, and rebuilds those that the scrub finds wrong.
 
 use crate::error::failed;
-use crate::limits::{COLUMN_LARGE_DOCUMENTS_MIN, COLUMN_TEXT_BYTES_MIN, OVERLAPPED_SEGMENT_BYTES_MAX};
+use crate::limits::{
+    COLUMN_LARGE_DOCUMENTS_MIN, COLUMN_SEARCHED_BYTES_MIN, COLUMN_TEXT_BYTES_MIN, OVERLAPPED_SEGMENT_BYTES_MAX,
+};
 use crate::replicas::Replicas;
 use crate::replicas::column_pace::{Backlog, COLUMNS_JOB, ColumnBuilds, Pace};
 use phoenixmldb_executor::limits::SHREDDED_BYTES_MAX;
@@ -28,13 +30,17 @@ fn segments(view: &dyn Snapshot, shard: ShardId, container: ContainerId) -> Resu
 fn backlog(
     view: &dyn Snapshot,
     shard: ShardId,
-    container: ContainerId,
+    container: &MapContainer,
     documents_min: Option<u64>,
 ) -> Result<Option<Backlog>, KvError> {
+    let is_searched = || container.complete_indexes().iter().any(|index| index.definition.has_word_positions());
+    let container = container.id;
     let Some(state) = columns::get(view, shard, container)? else {
         let (documents, text_bytes) = tally::newest(view, shard, container)?.unwrap_or_default().parsed;
-        let fit_columns = documents >= COLUMN_LARGE_DOCUMENTS_MIN && text_bytes <= documents * SHREDDED_BYTES_MAX;
-        let is_worthwhile = |least: &u64| documents >= *least || text_bytes >= COLUMN_TEXT_BYTES_MIN && fit_columns;
+        let is_large = documents >= COLUMN_LARGE_DOCUMENTS_MIN && text_bytes >= COLUMN_TEXT_BYTES_MIN
+            || text_bytes >= COLUMN_SEARCHED_BYTES_MIN && is_searched();
+        let is_worthwhile =
+            |least: &u64| documents >= *least || is_large && text_bytes <= documents * SHREDDED_BYTES_MAX;
         return Ok(documents_min.filter(is_worthwhile).map(|_| Backlog::Unbuilt(documents)));
     };
     if !state.is_complete || state.compact_below > 0 && state.to_compact(&segments(view, shard, container)?).is_some() {
@@ -61,7 +67,7 @@ impl Replicas {
             let of = |container: &MapContainer| {
                 let has_index = || container.complete_indexes().iter().any(|index| !index.is_automatic());
                 let may_begin = is_format_current && (self.executor().auto_index() || has_index());
-                backlog(&*view, shard, container.id, may_begin.then_some(*documents_min))
+                backlog(&*view, shard, container, may_begin.then_some(*documents_min))
                     .unwrap_or(Some(Backlog::Unfinished))
             };
             map.containers.iter().filter_map(|container| Some((container, of(container)?))).collect()

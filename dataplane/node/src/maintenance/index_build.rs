@@ -103,11 +103,11 @@ fn next_command(
     resting: &mut Vec<IndexKey>,
 ) -> Result<Option<ShardCommand>, IndexingError> {
     let may_build = !container.index_changes.is_cancelled;
-    for index in container.index_changes.added.iter().filter(|index| index.definition.has_word_positions()) {
+    for index in container.index_changes.added.iter().filter(|index| index.definition.has_segments()) {
         if resting.contains(&index.key) {
             continue;
         }
-        let step = SegmentSource { view, shard, container: container.id, contents: SegmentContents::Words(index) }
+        let step = SegmentSource { view, shard, container: container.id, contents: SegmentContents::Index(index) }
             .next_step(may_build)?;
         if step.as_ref().is_none_or(|step| !step.has_sequel) {
             resting.push(index.key);

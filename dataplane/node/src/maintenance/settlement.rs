@@ -60,8 +60,8 @@ impl Settlement<'_> {
         self.drop_results(&extent).await?;
         for container in map.stored_containers().filter(|container| extent.contains(container.id)) {
             self.rewrite(container.id, SegmentContents::columns_for(&map)).await?;
-            for index in container.index_changes.added.iter().filter(|index| index.definition.has_word_positions()) {
-                self.rewrite(container.id, SegmentContents::Words(index)).await?;
+            for index in container.index_changes.added.iter().filter(|index| index.definition.has_segments()) {
+                self.rewrite(container.id, SegmentContents::Index(index)).await?;
             }
         }
         self.propose(ShardCommand::Erasure(ErasureCommand::Settle(erasure.requested))).await
@@ -107,7 +107,7 @@ impl Settlement<'_> {
             let Some(update) = update else { return Ok(()) };
             self.propose(match contents {
                 SegmentContents::Columns(_) => ShardCommand::Columns(ColumnCommand::Update(update)),
-                SegmentContents::Words(_) => ShardCommand::UpdateSegments(update),
+                SegmentContents::Index(_) => ShardCommand::UpdateSegments(update),
             })
             .await?;
         }

@@ -52,7 +52,7 @@ impl IndexBuilds {
 
 pub(crate) fn listed(index: &DeclaredIndex) -> ListedIndex {
     let of_metadata = index.definition.is_of_metadata();
-    ListedIndex { key: index.key, since: index.since, of_metadata, is_segmented: index.definition.has_word_positions() }
+    ListedIndex { key: index.key, since: index.since, of_metadata, is_segmented: index.definition.has_segments() }
 }
 
 /// Tells a shard of the indexes that have changed since it heard of them.

@@ -25,7 +25,9 @@ impl Identity {
     /// `None` for NaN, which equals nothing.
     pub(super) fn of(value_type: IndexType, text: &str) -> Result<Option<Self>, Unfit> {
         let compared_as = match value_type {
-            IndexType::Any | IndexType::String | IndexType::Text { .. } => return Ok(Some(Self::of_text(text))),
+            IndexType::Any | IndexType::String | IndexType::Text { .. } | IndexType::Vector(_) => {
+                return Ok(Some(Self::of_text(text)));
+            }
             IndexType::LowerCase => return Ok(Some(Self::of_text(&text.to_lowercase()))),
             IndexType::Number => {
                 let number = parse_double(text).ok_or(Unfit)?;

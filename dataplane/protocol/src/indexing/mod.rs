@@ -14,4 +14,5 @@ pub mod order;
 mod pairing;
 pub mod texts;
 pub mod values;
+pub mod vectors;
 mod xml_digests;

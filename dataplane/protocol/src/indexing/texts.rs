@@ -25,6 +25,23 @@ fn is_indexed(index: &DeclaredIndex, tree: &Tree, row: u32) -> bool {
     index.definition.paths().iter().any(|path| is_at(path, name, is_attribute, around()))
 }
 
+/// The nodes of a document that an index has, in document order.
+pub fn indexed_nodes<'a>(index: &'a DeclaredIndex, tree: &'a Arc<Tree>) -> impl Iterator<Item = Node> + 'a {
+    (1..tree.len()).filter(|row| is_indexed(index, tree, *row)).map(|row| Node { tree: tree.clone(), pre: row })
+}
+
+/// Begins the text of a node, with its path.
+pub fn begin_text(segment: &mut SegmentWriter, document: &DocumentName, field: &Node) {
+    let tree = &field.tree;
+    let mut rows: Vec<u32> = successors(Some(field.pre), |row| tree.parent(*row)).collect();
+    rows.reverse();
+    let path = rows.iter().fold(ROOT_PATH, |parent, row| {
+        let is_attribute = tree.kind(*row) == NodeKind::Attribute;
+        name_at(tree, *row).map_or(parent, |name| segment.path(PathStep { parent, is_attribute, name: name.clone() }))
+    });
+    segment.begin_text(document, path, &rows);
+}
+
 /// Adds the texts of a document. Returns false, and adds nothing, if their positions would take too much space.
 pub fn add_texts(
     segment: &mut SegmentWriter,
@@ -34,12 +51,12 @@ pub fn add_texts(
 ) -> bool {
     let mut fields = Vec::new();
     let mut bytes = 0;
-    for row in (1..tree.len()).filter(|row| is_indexed(index, tree, *row)) {
-        bytes += tree.string_value(row).len() + usize::from(tree.level(row)) + 1;
+    for field in indexed_nodes(index, tree) {
+        bytes += field.string_value().len() + usize::from(tree.level(field.pre)) + 1;
         if bytes > POSITIONED_TEXT_BYTES_MAX {
             return false;
         }
-        fields.push(Node { tree: tree.clone(), pre: row });
+        fields.push(field);
     }
     let terms = IndexTerms::of(index);
     let add_word = |segment: &mut SegmentWriter, word: &str| {
@@ -47,14 +64,7 @@ pub fn add_texts(
         segment.end_word();
     };
     for field in &fields {
-        let mut rows: Vec<u32> = successors(Some(field.pre), |row| tree.parent(*row)).collect();
-        rows.reverse();
-        let path = rows.iter().fold(ROOT_PATH, |parent, row| {
-            let is_attribute = tree.kind(*row) == NodeKind::Attribute;
-            name_at(tree, *row)
-                .map_or(parent, |name| segment.path(PathStep { parent, is_attribute, name: name.clone() }))
-        });
-        segment.begin_text(document, path, &rows);
+        begin_text(segment, document, field);
         let text = searched_text(field);
         words(&text).for_each(|word| add_word(segment, word));
         let fragments = word_fragments(field, &text);

@@ -131,7 +131,7 @@ fn searched(index: &DeclaredIndex, condition: &Condition, range: &ValueRange) ->
             (!is_left_out).then(|| ValueRange::Texts(Some(from.clone()), Some(to.clone())))
         }
         (IndexType::Any | IndexType::String | IndexType::LowerCase | IndexType::Number, _)
-        | (IndexType::Date | IndexType::DateTime | IndexType::Boolean, _) => None,
+        | (IndexType::Date | IndexType::DateTime | IndexType::Boolean | IndexType::Vector(_), _) => None,
     }
 }
 
@@ -179,7 +179,7 @@ fn add_words(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: &st
 }
 
 /// Whether all nodes that a condition may be about are at this path.
-fn has_all(path: &IndexPath, condition: &Condition, is_loose: bool) -> bool {
+pub(super) fn has_all(path: &IndexPath, condition: &Condition, is_loose: bool) -> bool {
     match path {
         IndexPath::Metadata(key) => condition.is_metadata && *condition.name.local == **key,
         IndexPath::Nodes { is_rooted, parents, node } => {
@@ -234,7 +234,7 @@ fn fits(name: &QName, step: &KeyName, is_loose: bool) -> bool {
 
 /// The indexes for which a write carries entries.
 pub fn posted_indexes(container: &MapContainer) -> Vec<DeclaredIndex> {
-    container.stored_indexes().into_iter().filter(|index| !index.definition.has_word_positions()).collect()
+    container.stored_indexes().into_iter().filter(|index| !index.definition.has_segments()).collect()
 }
 
 /// An index that gets the value of a node.
@@ -530,6 +530,7 @@ fn add_postings(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: 
     let value_type = index.definition.value_type();
     let compared_as = match value_type {
         IndexType::Text { .. } => return add_words(index, postings, value),
+        IndexType::Vector(_) => return,
         IndexType::Any | IndexType::String | IndexType::LowerCase | IndexType::Number => ComparedAs::Untyped,
         IndexType::Date => ComparedAs::Date,
         IndexType::DateTime => ComparedAs::DateTime,

@@ -11,12 +11,14 @@ use crate::explain::choice::Choice;
 use phoenixmldb_protocol::indexing::compound::CompoundLookup;
 use phoenixmldb_protocol::indexing::order::{has_values, ordering_index, why_no_index, why_not};
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
+use phoenixmldb_protocol::indexing::vectors::vector_indexes;
 use phoenixmldb_types::migrations::OUTDATED;
 use phoenixmldb_types::{DeclaredIndex, IndexDefinition, KeyName, MapContainer, shell, with_prefixes};
 use phoenixmldb_xdm::QName;
 use phoenixmldb_xdm::types::NameTest;
 use phoenixmldb_xquery::distribute::FragmentPlan;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
+use phoenixmldb_xquery::distribute::nearest::Nearest;
 use phoenixmldb_xquery::distribute::typed_values::ComparedAs;
 use phoenixmldb_xquery::distribute::value_order::ValueOrder;
 use std::collections::BTreeSet;
@@ -53,10 +55,22 @@ pub(crate) fn describe_indexes(
             describe_order(container, order, future.as_ref().filter(|it| it.ordered_group.is_some()), choice)
         }
     }));
-    if lines.is_empty() && !container.all_indexes().is_empty() {
+    lines.extend(plan.nearest.iter().map(|nearest| describe_nearest(container, nearest)));
+    if lines.is_empty() && plan.suggestions.is_none() && !container.all_indexes().is_empty() {
         return vec!["no index used: the query has no indexable predicate; see docs/develop/indexes.md".to_owned()];
     }
     lines.into_iter().collect()
+}
+
+fn describe_nearest(container: &MapContainer, nearest: &Nearest) -> String {
+    let path = definition(&nearest.fields);
+    let (usable, all) = (container.usable_indexes(true), container.all_indexes());
+    let how = match (vector_indexes(&usable, nearest).next(), vector_indexes(&all, nearest).next()) {
+        (Some(index), _) => format!("uses index {}", index.definition.name()),
+        (None, Some(index)) => why_unfinished(container, index),
+        (None, None) => without_index(container, &format!("{path} as vector(DIMENSIONS)")),
+    };
+    format!("order by {path} as vector: {how}")
 }
 
 fn describe_order(

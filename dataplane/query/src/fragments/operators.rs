@@ -15,6 +15,7 @@ use crate::results::merge::Partials;
 use crate::results::page::DeliveredPage;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_protocol::transport::Output;
 use phoenixmldb_runtime::threads::inline;
 use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId};
@@ -307,6 +308,22 @@ impl Shards for ClusterShards {
         let sampled: u64 = summary.map_or(0, |summary| summary.shards.iter().map(|(_, shard)| shard.items).sum());
         // Less one standard deviation, so that a single match among many shards does not look like many.
         (sampled - sampled.isqrt()) * shards
+    }
+
+    fn searches_index(&self, request: &ShardRequest) -> bool {
+        let Some((container, fragment)) = self.container_of(request).ok().zip(request.fragment.as_ref()) else {
+            return false;
+        };
+        let mut indexes = container.usable_indexes(true);
+        indexes.retain(|index| index.definition.has_word_positions());
+        // Neither a folder nor the documents of a transaction are searched in the index alone.
+        let is_whole = self.reader.folder_of(request.collection.as_deref()).is_ok_and(|folder| folder.is_empty());
+        if indexes.is_empty() || !is_whole || self.reader.is_written(&container, "") {
+            return false;
+        }
+        let plan = self.reader.coordinator.fragment_plan(&fragment.text(None));
+        let terms = plan.ok().and_then(|plan| plan.searched_terms(&request.variables, self.reader.scope.current));
+        terms.is_some_and(|terms| !indexed_conditions(&indexes, &[terms]).is_empty())
     }
 
     fn size_bytes(&self, collection: &str) -> Option<u64> {

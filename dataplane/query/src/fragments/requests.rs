@@ -12,7 +12,7 @@ use phoenixmldb_protocol::items::Style;
 use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStream, Output, TransportError};
 use phoenixmldb_types::HashRange;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId};
+use phoenixmldb_types::{ContainerName, DocumentName, Feature, MapContainer, ShardId};
 use phoenixmldb_xquery::distribute::documents_variable;
 use phoenixmldb_xquery::distribute::{FragmentPlan, Needs};
 use phoenixmldb_xquery::shards::ShardRequest;
@@ -47,6 +47,9 @@ pub(crate) fn is_static_error(error: &CoordinatorError) -> bool {
 impl ClusterReader {
     pub(crate) async fn target(&self, container: &str, request: &ShardRequest) -> Fetched<Target> {
         let container = self.find_container(&ContainerName::parse(container)?).await?;
+        if request.matches_any_word() {
+            self.coordinator.require(Feature::AnyWord)?;
+        }
         let folder = self.folder_of(request.collection.as_deref())?;
         if !folder.is_empty() {
             Box::pin(self.require_folder(container.name.as_str(), &folder, request.collection.as_deref())).await?;

@@ -17,6 +17,7 @@ pub mod executor;
 mod handle;
 pub mod inline;
 mod lanes;
+pub mod parallel;
 mod pool;
 mod turn;
 

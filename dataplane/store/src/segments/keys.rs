@@ -30,6 +30,8 @@ pub(super) enum Part {
     Column = 5,
     /// Several small parts of the columns. The lowest key that one of them could have follows.
     Bundle = 6,
+    /// Only in a vector index: a row for each text.
+    Vectors = 7,
 }
 
 impl Part {

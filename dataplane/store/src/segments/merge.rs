@@ -5,6 +5,7 @@ use super::reader::SegmentReader;
 use super::texts::{PathStep, ROOT_PATH, Texts};
 use super::writer::{INEXACT_TERM, SegmentWriter};
 use crate::kv::KvError;
+use bytes::Bytes;
 use phoenixmldb_types::DocumentName;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,13 +20,18 @@ pub struct MergeSource {
     ancestries: Vec<Vec<u32>>,
     terms: Vec<Box<str>>,
     occurrences: Vec<Occurrence>,
+    vectors: Bytes,
+    row_bytes: usize,
     /// For each path, its number in the new segment once that has it.
     paths: Vec<Option<u32>>,
 }
 
 impl MergeSource {
-    pub fn read(reader: &mut SegmentReader<'_>, segment: &Segment) -> Result<Self, KvError> {
+    /// `row_bytes` is the size of each vector, and zero for a text index.
+    pub fn read(reader: &mut SegmentReader<'_>, segment: &Segment, row_bytes: usize) -> Result<Self, KvError> {
         let texts = reader.texts(segment)?;
+        let vectors =
+            if row_bytes > 0 { reader.vectors(segment, texts.paths.len() * row_bytes)? } else { Bytes::new() };
         let mut ancestries = Vec::new();
         reader.each_document(segment, &Vec::from_iter(0..segment.documents), |document| {
             document.ancestries().map(|all| ancestries.extend(all))
@@ -35,17 +41,15 @@ impl MergeSource {
         }
         let mut terms: Vec<Box<str>> = Vec::new();
         let mut occurrences = Vec::new();
-        // No term has this byte.
-        reader.each_occurrence(segment, &[], &[u8::MAX], |term, word| {
-            if terms.last().is_none_or(|last| last.as_bytes() != term) {
-                terms.push(String::from_utf8_lossy(term).into());
-            }
-            occurrences.push(Occurrence { word, term: terms.len() as u32 - 1 });
+        // No term is greater.
+        reader.each_term(segment, "", &char::MAX.to_string(), |term, words| {
+            occurrences.extend(words.iter().map(|&word| Occurrence { word, term: terms.len() as u32 }));
+            terms.push(term.into());
         })?;
         occurrences.sort_unstable();
         let mut paths = vec![None; texts.steps.len() + 1];
         paths[ROOT_PATH as usize] = Some(ROOT_PATH);
-        Ok(Self { texts, ancestries, terms, occurrences, paths })
+        Ok(Self { texts, ancestries, terms, occurrences, vectors, row_bytes, paths })
     }
 
     /// Paths that only removed documents have are left behind.
@@ -73,6 +77,7 @@ impl MergeSource {
         for text in first_text(document)..first_text(document + 1) {
             let path = self.copy_path(self.texts.paths[text], writer);
             writer.begin_text(name, path, &self.ancestries[text]);
+            writer.add_vector(&self.vectors[text * self.row_bytes..][..self.row_bytes]);
             let words = self.texts.starts[text]..self.texts.starts[text + 1];
             let mut rest =
                 self.occurrences[self.occurrences.partition_point(|one| one.word < words.start)..].iter().peekable();

@@ -1,4 +1,4 @@
-//! Immutable segments, which hold the word positions of text indexes, and columns.
+//! Immutable segments, which hold the word positions of text indexes, the rows of vector indexes, and columns.
 //!
 //! ```text
 //!  a commit ─► journal: the document's name ─► the leader tokenizes many at once ─► update ─► a segment, on every replica

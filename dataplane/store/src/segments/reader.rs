@@ -76,17 +76,27 @@ impl<'a> SegmentReader<'a> {
     /// The numbers of the words that have one of these terms. They ascend for each term.
     pub fn occurrences(&mut self, segment: &Segment, terms: RangeInclusive<&str>) -> Result<Vec<u32>, KvError> {
         let mut words = Vec::new();
-        self.each_occurrence(segment, terms.start().as_bytes(), terms.end().as_bytes(), |_, word| words.push(word))?;
+        self.each_term(segment, terms.start(), terms.end(), |_, of_term| words.extend_from_slice(of_term))?;
         Ok(words)
     }
 
-    pub(super) fn each_occurrence(
+    /// The rows of a vector index, which take this many bytes.
+    pub fn vectors(&self, segment: &Segment, bytes: usize) -> Result<Bytes, KvError> {
+        let stored = self.part(segment, Part::Vectors, &[])?;
+        let rows = Some(stored.slice_ref(block::decode(&stored)?.rest())).filter(|rows| rows.len() == bytes);
+        rows.ok_or_else(|| KvError::damaged("vector index", "the rows do not match their nodes"))
+    }
+
+    /// Visits the terms from `first` to `last`, each with the ascending numbers of its words.
+    pub fn each_term(
         &mut self,
         segment: &Segment,
-        first: &[u8],
-        last: &[u8],
-        mut visit: impl FnMut(&[u8], u32),
+        first: &str,
+        last: &str,
+        mut visit: impl FnMut(&str, &[u32]),
     ) -> Result<(), KvError> {
+        let (first, last) = (first.as_bytes(), last.as_bytes());
+        let mut words = Vec::new();
         let blocks = self.keys.part(segment.id, &Part::Terms.key(&[]));
         let cursor =
             self.terms.get_or_insert_with(|| self.snapshot.cursor(Cf::Index, self.keys.all_segments(), Caching::Keep));
@@ -96,10 +106,14 @@ impl<'a> SegmentReader<'a> {
             while !entries.is_empty() {
                 let term = entries.bytes()?;
                 let mut list = Reader::new("text index", entries.bytes()?);
-                let mut word: u32 = 0;
-                while !list.is_empty() && (first..=last).contains(&term) {
-                    word = word.saturating_add(read_u32(&mut list)?);
-                    visit(term, word);
+                if (first..=last).contains(&term) {
+                    let mut word: u32 = 0;
+                    words.clear();
+                    while !list.is_empty() {
+                        word = word.saturating_add(read_u32(&mut list)?);
+                        words.push(word);
+                    }
+                    visit(&String::from_utf8_lossy(term), &words);
                 }
                 if term >= last {
                     return Ok(());

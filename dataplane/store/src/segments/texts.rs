@@ -146,6 +146,7 @@ impl DocumentSet {
     }
 
     pub fn members(&self) -> impl Iterator<Item = u32> + '_ {
-        (0..self.0.len() as u32 * 8).filter(|document| self.contains(*document))
+        let bytes = (0_u32..).zip(&self.0).filter(|(_, byte)| **byte != 0);
+        bytes.flat_map(|(place, _)| place * 8..place * 8 + 8).filter(|document| self.contains(*document))
     }
 }

@@ -40,6 +40,7 @@ pub struct SegmentWriter {
     texts: Texts,
     /// Each document with the encoded rows of its texts.
     documents: Vec<(DocumentName, Writer)>,
+    vectors: Vec<u8>,
     word: u32,
     pub(super) inexact: u32,
     bytes: usize,
@@ -104,6 +105,12 @@ impl SegmentWriter {
         self.bytes += list.distances.len() - before;
     }
 
+    /// Adds the row of the current text. Either all texts of a segment have one, of the same size, or none has.
+    pub fn add_vector(&mut self, row: &[u8]) {
+        self.bytes += row.len();
+        self.vectors.extend_from_slice(row);
+    }
+
     pub const fn end_word(&mut self) {
         self.word += 1;
     }
@@ -122,6 +129,7 @@ impl SegmentWriter {
         self.texts.starts.push(self.word);
         let mut parts = vec![(Part::Texts.key(&[]), self.texts.encode())];
         parts.extend(document_parts(&self.documents));
+        parts.extend((!self.vectors.is_empty()).then(|| (Part::Vectors.key(&[]), block::encode(&self.vectors))));
         let mut terms: Vec<(Box<str>, Occurrences)> = self.terms.into_iter().collect();
         terms.sort_unstable_by(|one, other| one.0.cmp(&other.0));
         let mut entries = Writer::new();

@@ -119,6 +119,8 @@ pub(crate) struct Page {
     pub(crate) is_result: bool,
     /// Yields the sort keys and the number of items of each tuple.
     pub(crate) remote: Option<Remote>,
+    /// The same with one item for each tuple, if counting the items would take the documents of all hits of a search.
+    pub(crate) tuple_remote: Option<Remote>,
 }
 
 /// Where a page ends.

@@ -8,6 +8,7 @@ use crate::compile::plan::{Op, Plan, SortKey};
 use crate::context::{DynamicContext, NoResolver, Options};
 use crate::eval::sorting::{kind_of, several_sort_values, sorted_order};
 use crate::functions::ranking::{STATISTICS, arguments_of};
+use crate::functions::suggestions::WORD_COUNTS;
 use crate::query::Query;
 use phoenixmldb_xdm::atomic::compare::Comparison;
 use phoenixmldb_xdm::atomic::{Atomic, AtomicType, Moment};
@@ -31,6 +32,8 @@ pub enum Combine {
     All,
     /// The statistics of all texts: for `ft:statistics`.
     Statistics,
+    /// The counts of all words: for `ft:word-counts`.
+    Words,
 }
 
 impl Combine {
@@ -43,6 +46,7 @@ impl Combine {
             (_, Some(("sum", [operand, ..]))) => Some((Self::Sum, operand)),
             (_, Some(("min", [operand]))) => Some((Self::Min, operand)),
             (_, Some(("max", [operand]))) => Some((Self::Max, operand)),
+            _ if let Some([operand, _]) = arguments_of(plan, WORD_COUNTS) => Some((Self::Words, operand)),
             _ => Some((Self::Statistics, arguments_of(plan, STATISTICS)?.first()?)),
         }
     }
@@ -51,7 +55,7 @@ impl Combine {
     /// for values that cannot be added.
     pub fn apply(self, partial: Vec<Atomic>, current: Moment) -> Result<Sequence> {
         // Shards combine after each batch of documents, and compiling takes longer than that.
-        static COMPILED: [OnceLock<Query>; 6] = [const { OnceLock::new() }; 6];
+        static COMPILED: [OnceLock<Query>; 7] = [const { OnceLock::new() }; 7];
         let call = match self {
             Self::Sum => "sum($parts)",
             Self::Min => "min($parts)",
@@ -59,6 +63,7 @@ impl Combine {
             Self::Any => "some $p in $parts satisfies $p",
             Self::All => "every $p in $parts satisfies $p",
             Self::Statistics => "ft:add-statistics($parts)",
+            Self::Words => "ft:add-word-counts($parts)",
         };
         let query = COMPILED[self as usize].get_or_init(|| {
             let text = format!("declare variable $parts external; {call}");

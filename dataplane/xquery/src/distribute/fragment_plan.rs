@@ -3,21 +3,23 @@
 use super::columnar::ColumnPlan;
 use super::combine::Combine;
 use super::document_query::{Compiled, DocumentQuery};
-use super::index_predicates::{Condition, conditions};
+use super::index_predicates::{Condition, conditions, small_context};
+use super::nearest::Nearest;
 use super::needs::{Needs, needs};
 use super::pragmas::is_without_indexes;
 use super::projection::{Projected, projected};
 use super::reduction::{Reduction, reduction};
 use super::requirements::Requirements;
+use super::suggestions::Suggestions;
 use super::text_search::{TextSearch, text_search};
 use super::value_order::{ValueOrder, value_order};
 use crate::compile::expressions::each_builtin;
 use crate::compile::plan::{Op, Program};
 use crate::fault::guarded;
 use crate::stack::for_tree;
-use phoenixmldb_xdm::QName;
 use phoenixmldb_xdm::atomic::{Atomic, Moment};
 use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xdm::{QName, ValueRange};
 
 /// A compiled fragment, with everything that a shard needs to know to run it.
 #[derive(Debug)]
@@ -38,6 +40,10 @@ pub struct FragmentPlan {
     pub value_order: Option<ValueOrder>,
     /// How it runs on the positions of words.
     pub text_search: Option<TextSearch>,
+    /// How it runs on the terms of a text index.
+    pub suggestions: Option<Suggestions>,
+    /// How it runs on a vector index.
+    pub nearest: Option<Nearest>,
     /// Whether the text has the comment that turns indexes off. There are then no conditions, columns or order.
     pub without_indexes: bool,
     /// Whether the body is only the documents variable, so that it selects every document.
@@ -76,6 +82,8 @@ impl FragmentPlan {
             columnar: indexed.filter(|_| needs == Needs::Content).map(|compiled| ColumnPlan::of(compiled, &reduction)),
             value_order: indexed.and_then(|compiled| value_order(compiled, &reduction)),
             text_search: indexed.and_then(|compiled| text_search(compiled, &reduction)),
+            suggestions: indexed.and_then(Suggestions::of),
+            nearest: indexed.and_then(|compiled| Nearest::of(compiled, &reduction)),
             requirements: indexed.map(|compiled| Requirements::of(compiled, is_partial)),
             without_indexes,
             selects_all: matches!(body.op, Op::Local(slot) if slot == compiled.documents),
@@ -91,6 +99,18 @@ impl FragmentPlan {
     pub fn conditions(&self, variables: &[(QName, Vec<Atomic>)], current: Moment) -> Vec<Condition> {
         let requirements = self.requirements.as_ref();
         requirements.map(|all| conditions(all, &self.query, variables, current)).unwrap_or_default()
+    }
+
+    /// The fields of its search with all terms as their values, if the positions of these terms answer it.
+    #[must_use]
+    pub fn searched_terms(&self, variables: &[(QName, Vec<Atomic>)], current: Moment) -> Option<Condition> {
+        let search = self.text_search.as_ref()?;
+        let bound = search.bind(&small_context(variables, current))?;
+        let only = |term: &str| ValueRange::Texts(Some(term.to_owned()), Some(term.to_owned()));
+        Some(Condition {
+            values: bound.words.terms().into_iter().map(only).collect(),
+            ..search.field_condition(&bound)?
+        })
     }
 }
 

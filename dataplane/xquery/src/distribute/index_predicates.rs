@@ -118,6 +118,15 @@ impl Condition {
 /// The value to look for when a test accepts none. Any value would be correct; this one is not an XML character.
 const NO_VALUE: &str = "\u{FFFF}";
 
+/// A context with a small budget, in which to compute the values that a fragment compares.
+pub(super) fn small_context(variables: &[(QName, Vec<Atomic>)], current: Moment) -> DynamicContext {
+    let mut context = DynamicContext::new(current, Arc::new(NoResolver));
+    let sequence = |values: &[Atomic]| values.iter().cloned().map(Item::Atomic).collect::<Sequence>();
+    context.variables = variables.iter().map(|(name, values)| (name.clone(), sequence(values))).collect();
+    context.budget = Arc::new(QueryBudget::new(CONDITION_STEPS_MAX, None).with_memory(CONDITION_MEMORY_BYTES_MAX));
+    context
+}
+
 pub(super) fn conditions(
     requirements: &Requirements,
     query: &DocumentQuery,
@@ -127,11 +136,7 @@ pub(super) fn conditions(
     if requirements.all.is_empty() {
         return Vec::new();
     }
-    let mut context = DynamicContext::new(current, Arc::new(NoResolver));
-    let sequence = |values: &[Atomic]| values.iter().cloned().map(Item::Atomic).collect::<Sequence>();
-    context.variables = variables.iter().map(|(name, values)| (name.clone(), sequence(values))).collect();
-    context.budget = Arc::new(QueryBudget::new(CONDITION_STEPS_MAX, None).with_memory(CONDITION_MEMORY_BYTES_MAX));
-    let runner = query.runner(&context);
+    let runner = query.runner(&small_context(variables, current));
     let mut evaluation = Evaluation { requirements, runner, room_bytes: CONDITION_COPIES_BYTES_MAX };
     let mut found = Vec::new();
     for requirement in &requirements.all {

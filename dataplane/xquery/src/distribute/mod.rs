@@ -10,7 +10,8 @@
 //! | How much of it can columns evaluate? | `columnar/` |
 //! | Do only the first values in some order matter? | `value_order.rs` |
 //! | Which parts of a document are read, if any? | `usage.rs`, interpreted by `needs.rs` and `projection.rs`, after `root_elements.rs` |
-//! | Can the positions of words answer a search? | `text_search.rs` |
+//! | Can the positions of words answer a search? | `text_search.rs`, `suggestions.rs` |
+//! | Can a vector index find the first tuples? | `nearest.rs` |
 //! | Which results does the coordinator not need? | `reduction.rs`, `combine.rs` |
 //!
 //! `nodes.rs` tells them which nodes of the document an expression selects. Every analysis is sound rather than
@@ -27,7 +28,7 @@ pub mod index_predicates;
 #[cfg(test)]
 mod index_predicates_test;
 mod infallible;
-
+pub mod nearest;
 mod needs;
 mod nodes;
 pub mod pragmas;
@@ -36,6 +37,7 @@ pub mod projection;
 mod reduction;
 mod requirements;
 mod root_elements;
+pub mod suggestions;
 pub mod text_search;
 pub mod typed_values;
 mod usage;

@@ -24,7 +24,7 @@ use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot, Step};
 use crate::compile::{SearchCall, dependencies, reads};
 use crate::context::DynamicContext;
 use crate::fulltext::inverted::WordQuery;
-use crate::fulltext::ranking::{Bm25, Statistics};
+use crate::fulltext::ranking::{Bm25, Statistics, normalized};
 use crate::fulltext::{Search, plain};
 use crate::functions::ranking::{BM25, RELEVANCE, STATISTICS, arguments_of};
 use crate::limits::CONDITION_SEARCH_BYTES_MAX;
@@ -95,14 +95,11 @@ impl TextSearch {
         Condition::new(&self.place, compared_words(&bound.words)?, Vec::new())
     }
 
-    /// The score of a field of `length` words, which contains each scored phrase `counts` times. Zero without a ranking.
+    /// The score of a field of `length` words, given the count of each scored phrase in it. Zero without a ranking.
     #[must_use]
-    pub fn score(&self, bound: &BoundSearch, counts: &[usize], length: usize) -> f64 {
-        match (&self.goal, &bound.bm25) {
-            (Goal::Ranked { is_normalized: true, .. }, Some(bm25)) => bm25.relevance(counts, length),
-            (_, Some(bm25)) => bm25.score(counts, length),
-            (_, None) => 0.0,
-        }
+    pub fn score(&self, bound: &BoundSearch, counts: impl Iterator<Item = (usize, usize)>, length: usize) -> f64 {
+        let score = bound.bm25.as_ref().map_or(0.0, |bm25| bm25.score_of(counts, length));
+        if matches!(self.goal, Goal::Ranked { is_normalized: true, .. }) { normalized(score) } else { score }
     }
 
     /// `None`: the search needs the texts themselves, or raises an error that the fragment has to report.
@@ -152,12 +149,12 @@ pub(super) fn texts_of(array: &Item) -> Option<Vec<Vec<String>>> {
 
 /// What a relative path starts from.
 #[derive(Clone, Copy)]
-enum Start {
+pub(super) enum Start {
     Focus,
     Variable(Slot),
 }
 
-const fn is_downward(axis: Axis) -> bool {
+pub(super) const fn is_downward(axis: Axis) -> bool {
     matches!(axis, Axis::Child | Axis::Attribute | Axis::SelfNode | Axis::Descendant | Axis::DescendantOrSelf)
 }
 
@@ -166,7 +163,7 @@ fn is_plain(step: &Step) -> bool {
 }
 
 /// The steps of an expression that only goes downward, without predicates.
-fn plain_steps(plan: &Plan, start: Start) -> Option<Vec<Step>> {
+pub(super) fn plain_steps(plan: &Plan, start: Start) -> Option<Vec<Step>> {
     match (&plan.op, start) {
         (Op::ContextItem, Start::Focus) => Some(Vec::new()),
         (Op::Local(slot), Start::Variable(wanted)) if *slot == wanted => Some(Vec::new()),
@@ -181,11 +178,11 @@ fn plain_steps(plan: &Plan, start: Start) -> Option<Vec<Step>> {
 }
 
 /// Steps have no equality of their own. Plain ones consist of an axis and a node test, which this text spells out.
-fn key_of(steps: &[Step]) -> String {
+pub(super) fn key_of(steps: &[Step]) -> String {
     format!("{steps:?}")
 }
 
-fn are_independent(arguments: &[Plan]) -> bool {
+pub(super) fn are_independent(arguments: &[Plan]) -> bool {
     arguments.iter().all(|argument| {
         let found = dependencies(argument);
         found.free.is_empty() && !found.fixed && !uses_focus(argument)
@@ -246,7 +243,7 @@ fn is_true(plan: &Plan) -> bool {
 }
 
 /// The value of a variable that one of the clauses binds with `let`, or else the expression itself.
-fn definition<'p>(plan: &'p Plan, clauses: &'p [Clause]) -> &'p Plan {
+pub(super) fn definition<'p>(plan: &'p Plan, clauses: &'p [Clause]) -> &'p Plan {
     let value = clauses.iter().find_map(|clause| match (clause, &plan.op) {
         (Clause::Let { slot, value, .. }, Op::Local(read)) if slot == read => Some(value),
         _ => None,
@@ -308,16 +305,26 @@ fn take_search(plan: &mut Plan, documents: Slot) -> Option<(Vec<Step>, FieldSear
     }
 }
 
-fn subject_of(subjects: &[Step], fields: &[Step]) -> Option<Subject> {
-    let levels = |steps: &[Step]| -> Option<usize> {
-        let of_step = |step: &Step| match step {
-            Step::Axis { axis: Axis::Child | Axis::Attribute, .. } => Some(1_usize),
-            Step::Axis { axis: Axis::SelfNode, .. } => Some(0),
-            _ => None,
-        };
-        steps.iter().map(of_step).sum()
+/// How many levels some steps descend, if that is fixed.
+pub(super) fn levels(steps: &[Step]) -> Option<usize> {
+    let of_step = |step: &Step| match step {
+        Step::Axis { axis: Axis::Child | Axis::Attribute, .. } => Some(1_usize),
+        Step::Axis { axis: Axis::SelfNode, .. } => Some(0),
+        _ => None,
     };
+    steps.iter().map(of_step).sum()
+}
+
+fn subject_of(subjects: &[Step], fields: &[Step]) -> Option<Subject> {
     levels(fields).map(Subject::Above).or_else(|| levels(subjects).map(Subject::AtDepth))
+}
+
+/// The expression for some steps from the documents, and where its nodes are.
+pub(super) fn nodes_at(compiled: &Compiled, steps: Vec<Step>) -> (Plan, Place) {
+    let roots = Plan::from(Op::Local(compiled.documents));
+    let nodes = if steps.is_empty() { roots } else { Plan::from(Op::Path(Some(Box::new(roots)), steps)) };
+    let place = Scope::new(compiled.documents).items(&nodes).map(|items| items.place).unwrap_or_default();
+    (nodes, place)
 }
 
 /// Whether an expression yields one item for each hit.
@@ -397,10 +404,8 @@ pub(super) fn text_search(compiled: &Compiled, reduction: &Reduction) -> Option<
     let finish = |steps: Vec<Step>, subject: Subject, goal: Goal, arguments: Vec<Vec<Plan>>| {
         let path = key_of(&steps);
         let field_path = FieldPath::new(&steps);
-        let roots = Plan::from(Op::Local(documents));
-        let fields = if steps.is_empty() { roots } else { Plan::from(Op::Path(Some(Box::new(roots)), steps)) };
+        let (fields, place) = nodes_at(compiled, steps);
         let arrays = arguments.into_iter().map(|members| Plan::from(Op::SquareArray(members))).collect();
-        let place = Scope::new(documents).items(&fields).map(|items| items.place).unwrap_or_default();
         let arguments = query(Plan::from(Op::Sequence(arrays)));
         TextSearch { path, fields: query(fields), field_path, subject, goal, arguments, place }
     };

@@ -12,6 +12,8 @@ use crate::compile::plan::{
 };
 use crate::context::{FN_NAMESPACE, FULL_TEXT_NAMESPACE, MAP_NAMESPACE};
 use crate::functions::signature::Depends;
+use crate::functions::suggestions::{WORD_COUNTS, WORDS};
+use crate::functions::vectors::is_vector_function;
 use crate::limits::PROJECTION_CALLS_MAX;
 use crate::stack::for_tree;
 use phoenixmldb_xdm::QName;
@@ -493,6 +495,7 @@ impl<'p> Usage<'p> {
             return given.iter().try_for_each(|uri| self.keep_content(uri)).map(|()| Stored::documents());
         }
         let is_full_text = entry.namespace == FULL_TEXT_NAMESPACE;
+        self.tells_documents_apart |= is_full_text && matches!(entry.local, WORDS | WORD_COUNTS);
         // Highlighting makes new nodes, but only from the content of its arguments.
         let may_call = entry.depends_on(Depends::Call) && !(is_collections && is_full_text);
         if !self.reading.is_fragment() && (may_call || entry.depends_on(Depends::Documents)) {
@@ -514,6 +517,7 @@ impl<'p> Usage<'p> {
                 ("string" | "data", _) => self.keep_content(&stored)?,
                 _ if matches!((of_map, at), ("merge" | "get", 0) | ("entry", 1)) => result = stored,
                 _ if matches!((of_map, at), ("contains" | "keys" | "size", 0)) => {}
+                _ if is_vector_function(entry) => self.keep_content(&stored)?,
                 _ if is_full_text => {
                     self.keep_content(&stored)?;
                     if is_collections && !matches!(builtin.result.item, ItemType::Atomic(_)) {

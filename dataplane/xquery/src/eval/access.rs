@@ -17,7 +17,7 @@ use crate::functions::documents::collection_uri;
 use crate::limits::{
     BATCH_BYTES_MAX, FEW_DOCUMENTS_MAX, HELD_BATCHES_MAX, HELD_DOCUMENTS_BYTES_MAX, HELD_DOCUMENTS_MIN,
     PARAMETER_BYTES_MAX, PARAMETER_VALUES_MAX, PUSHED_LOOP_ITEMS_MAX, REQUEST_COST_DOCUMENTS, SEMI_JOIN_DOCUMENTS_MAX,
-    SHARED_DOCUMENTS_MAX,
+    SHARED_BYTES_MAX, SHARED_DOCUMENTS_MAX,
 };
 use crate::shards::{ShardRequest, Shards};
 use hashbrown::{HashMap, HashSet};
@@ -125,7 +125,7 @@ fn held_bytes_max(shards: &dyn Shards) -> u64 {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Overflow {
     GiveUp,
-    /// Does not even begin if columns can tell that many documents match.
+    /// Gives up early, and does not even begin if columns can tell that many documents match, or a text index finds them.
     Anticipate,
     /// Keeps their keys and addresses, if the access has keys.
     Release,
@@ -309,12 +309,16 @@ impl Evaluator {
     ) -> Result<bool> {
         let resolver = self.dynamic.resolver.clone();
         let Some(shards) = resolver.shards() else { return Ok(false) };
-        if overflow == Overflow::Anticipate && shards.expected_matches(&selection.request) > SHARED_DOCUMENTS_MAX {
+        let request = &selection.request;
+        if overflow == Overflow::Anticipate
+            && (shards.searches_index(request) || shards.expected_matches(request) > SHARED_DOCUMENTS_MAX)
+        {
             return Ok(false);
         }
         let may_release = overflow == Overflow::Release && !access.keys.is_empty();
-        let bytes_max = held_bytes_max(shards);
-        let mut stream = shards.select(&selection.request)?;
+        let bytes_max =
+            held_bytes_max(shards).min(if overflow == Overflow::Anticipate { SHARED_BYTES_MAX } else { u64::MAX });
+        let mut stream = shards.select(request)?;
         let mut table = DocumentTable::new(bytes_max, bytes_max);
         let mut tables: Vec<KeyTable> = access.keys.iter().map(|_| KeyTable::default()).collect();
         while let Some(document) = stream.next()? {

@@ -9,6 +9,7 @@ use super::sorting::{kind_of, several_sort_values, sorted_order};
 use crate::compile::operators::{Access, Delivery, Last, Page, Remote, Scan};
 use crate::compile::plan::{Clause, Op, Plan};
 use crate::functions::placeholders::placeholder;
+use crate::limits::EVALUATED_TUPLES_MAX;
 use crate::shards::{Column, PartialResults, RankedTuple, Row, Shape, ShardRequest};
 use hashbrown::{HashMap, HashSet};
 use phoenixmldb_xdm::atomic::parse_double;
@@ -166,10 +167,15 @@ impl Evaluator {
     pub(super) fn page(&mut self, scan: &Scan, page: &Page, env: &mut Env) -> Result<Sequence> {
         let (positions, is_exact) = self.page_positions(page, env)?.unzip();
         let is_result = page.is_result && is_exact == Some(true);
+        if let Some(end) = positions.as_ref().map(|positions| positions.end)
+            && let Some(items) = self.items_of_first_tuples(scan, page, end, env)?
+        {
+            return Ok(items);
+        }
         if let (Some(positions), Some(remote)) = (&positions, &page.remote) {
             // The first matches of a condition arrive with one request instead of two.
             let is_lookup = page.order.is_empty() && positions.start == 0 && scan.access.has_condition;
-            if !is_lookup && let Some(items) = self.ranked_page(scan, page, remote, positions, is_result, env)? {
+            if !is_lookup && let Some((items, _)) = self.ranked_page(scan, page, remote, positions, is_result, env)? {
                 return Ok(items);
             }
         }
@@ -191,6 +197,20 @@ impl Evaluator {
         })?;
         let documents = self.concat(batches)?;
         self.over_documents(scan, documents, env)
+    }
+
+    /// Evaluates as many tuples as items are wanted, which nearly always yields enough. `None` if it has not.
+    fn items_of_first_tuples(
+        &mut self,
+        scan: &Scan,
+        page: &Page,
+        wanted: u64,
+        env: &mut Env,
+    ) -> Result<Option<Sequence>> {
+        let is_possible = |_: &&Remote| wanted <= EVALUATED_TUPLES_MAX && TuplePerDocument::of(scan).is_some();
+        let Some(remote) = page.tuple_remote.as_ref().filter(is_possible) else { return Ok(None) };
+        let found = self.ranked_page(scan, page, remote, &(0..wanted), false, env)?;
+        Ok(found.filter(|(items, tuples)| items.len() as u64 >= wanted || *tuples < wanted).map(|(items, _)| items))
     }
 
     /// Sorts the tuples of one batch after the other on this node. `None`: the body sorts or groups more than once.
@@ -227,7 +247,8 @@ impl Evaluator {
         done.map(|_| Some(Sequence::from(items)))
     }
 
-    /// Ranks the tuples on the shards, and evaluates the body over the documents of the page alone.
+    /// Ranks the tuples on the shards, and evaluates the body over the documents of the page alone. Also returns the position that
+    /// the ranked tuples have reached.
     fn ranked_page(
         &mut self,
         scan: &Scan,
@@ -236,7 +257,7 @@ impl Evaluator {
         positions: &Positions,
         is_result: bool,
         env: &mut Env,
-    ) -> Result<Option<Sequence>> {
+    ) -> Result<Option<(Sequence, u64)>> {
         let request = self.pushed_request(&scan.access, remote, env)?;
         let resolver = self.dynamic.resolver.clone();
         let (Some(request), Some(shards)) = (request, resolver.shards()) else { return Ok(None) };
@@ -280,7 +301,7 @@ impl Evaluator {
         if let Some(body) = body.as_ref().filter(|body| is_result && body.returns_node())
             && shards.deliver_page(&request, &inside, body.node)?
         {
-            return Ok(Some(Sequence::Empty));
+            return Ok(Some((Sequence::Empty, position)));
         }
         // The fetched documents yield their earlier tuples too. Placeholders stand for those of all other documents.
         let fetched: HashSet<&str> = inside.iter().map(|tuple| tuple.document.as_str()).collect();
@@ -293,6 +314,6 @@ impl Evaluator {
             Some((nodes, body)) => self.items_of_winners(&body, nodes, env)?,
             None => self.over_documents(scan, roots.into_iter().map(Item::Node).collect(), env)?,
         };
-        self.concat(vec![placeholders, items]).map(Some)
+        Ok(Some((self.concat(vec![placeholders, items])?, position)))
     }
 }

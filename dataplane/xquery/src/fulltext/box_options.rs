@@ -11,11 +11,12 @@ use phoenixmldb_xdm::error::{Result, fail, quoted};
 /// Encloses the options at the start of a joined string. Unicode reserves this noncharacter for internal use.
 const DELIMITER: char = '\u{fdd0}';
 
-const NAMES: &str = "lenient, stemming, language, fuzzy, stop-words, case-sensitive, diacritics-sensitive";
+const NAMES: &str = "any-word, lenient, stemming, language, fuzzy, stop-words, case-sensitive, diacritics-sensitive";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct BoxOptions {
     pub(super) is_lenient: bool,
+    pub(super) matches_any_word: bool,
     pub(super) matching: MatchOptions,
 }
 
@@ -26,6 +27,7 @@ impl BoxOptions {
             |expected: &str| fail("FORG0001", format!("the option {name} must be {expected}, not {}", quoted(value)));
         let flag = || value.parse::<bool>().map_err(|_| wrong("true() or false()"));
         match name {
+            "any-word" => self.matches_any_word = flag()?,
             "lenient" => self.is_lenient = flag()?,
             "stemming" => self.matching.stemming = Some(flag()?),
             "stop-words" => self.matching.stop_words = Some(flag()?),
@@ -57,9 +59,15 @@ impl BoxOptions {
             let value = if name == "language" { options.matching.language().code() } else { value };
             written.push(format!("{name}={value}"));
         }
+        written.retain(|option| option != "any-word=false");
         written.sort_unstable();
         let search = if options.is_lenient { shortened(search) } else { search };
         Ok(format!("{DELIMITER}{}{DELIMITER}{search}", written.join(" ")))
+    }
+
+    /// Whether a text has a joined search with an option that the previous release would take for words.
+    pub(crate) fn has_any_word(text: &str) -> bool {
+        text.split(DELIMITER).skip(1).any(|options| options.starts_with("any-word"))
     }
 
     /// The inverse of [`Self::join`]. Any other string is a search with the default options.

@@ -9,6 +9,7 @@ use hashbrown::HashMap;
 use phoenixmldb_xdm::Node;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// Words in a row. Each has the terms of which the text needs one, or is `None` if any word will do.
 pub(super) type TermPhrase = Vec<Option<Vec<String>>>;
@@ -140,7 +141,7 @@ impl PositionsBuilder {
     pub fn finish(self) -> Positions {
         let mut sorted: Vec<(String, Vec<u32>)> = self.terms.into_iter().collect();
         sorted.sort_unstable_by(|one, other| one.0.cmp(&other.0));
-        Positions::new(sorted, self.starts)
+        Positions::new(sorted, self.starts.into())
     }
 }
 
@@ -166,6 +167,15 @@ struct Term {
     positions: Extent,
 }
 
+/// As [`slice::partition_point`], in time that grows with the result instead of the length.
+pub fn gallop<T>(sorted: &[T], is_before: impl Fn(&T) -> bool) -> usize {
+    let mut end = 1;
+    while end < sorted.len() && is_before(&sorted[end - 1]) {
+        end *= 2;
+    }
+    end / 2 + sorted[end / 2..end.min(sorted.len())].partition_point(is_before)
+}
+
 /// How often a text contains a phrase.
 struct Occurrences {
     text: usize,
@@ -179,14 +189,14 @@ pub struct Positions {
     /// Ascending for each term.
     positions: Vec<u32>,
     /// The number of the first word of each text, and the number of all words.
-    starts: Vec<u32>,
+    starts: Arc<[u32]>,
 }
 
 impl Positions {
     /// `sorted` has each term with the ascending numbers of its words, which are below the last of `starts`. It needs only
     /// the terms that will be searched.
     #[must_use]
-    pub fn new(sorted: Vec<(String, Vec<u32>)>, starts: Vec<u32>) -> Self {
+    pub fn new(sorted: Vec<(String, Vec<u32>)>, starts: Arc<[u32]>) -> Self {
         let mut found = Self {
             spellings: String::with_capacity(sorted.iter().map(|(term, _)| term.len()).sum()),
             terms: Vec::with_capacity(sorted.len()),
@@ -204,7 +214,7 @@ impl Positions {
 
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let numbers = self.positions.capacity() + self.starts.capacity();
+        let numbers = self.positions.capacity() + self.starts.len();
         self.spellings.capacity() + self.terms.capacity() * size_of::<Term>() + numbers * size_of::<u32>()
     }
 
@@ -244,7 +254,7 @@ impl Positions {
                 continue;
             }
             if first >= self.starts[text + 1] {
-                text = self.starts.partition_point(|start| *start <= first) - 1;
+                text += gallop(&self.starts[text..], |start| *start <= first) - 1;
             }
             if first as usize + phrase.len() > self.starts[text + 1] as usize {
                 continue;

@@ -16,6 +16,7 @@ mod positions;
 pub mod ranking;
 pub mod search;
 pub mod selection;
+pub mod suggestions;
 mod text;
 mod wildcard;
 pub mod words;

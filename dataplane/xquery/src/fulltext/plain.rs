@@ -197,9 +197,20 @@ impl<'a> Reader<'a> {
         Ok(joined(parts, Selection::Or))
     }
 
+    /// Operands that stand side by side are all required or, with the option `any-word`, alternatives.
     fn all_of(&mut self) -> Result<Option<Selection>> {
-        let mut parts = vec![self.one()?];
+        let mut required = Vec::new();
+        let mut alternatives: Vec<Vec<Option<Selection>>> = Vec::new();
+        let mut follows_and = false;
         loop {
+            let is_required = !self.options.matches_any_word || self.peek() == Token::Not;
+            let operand = self.one()?;
+            match alternatives.last_mut() {
+                _ if is_required => required.push(operand),
+                Some(joined) if follows_and => joined.push(operand),
+                Some(_) | None => alternatives.push(vec![operand]),
+            }
+            follows_and = self.peek() == Token::And;
             match self.peek() {
                 Token::And => {
                     self.next();
@@ -207,9 +218,10 @@ impl<'a> Reader<'a> {
                 Token::Or | Token::Close | Token::End => break,
                 Token::Not | Token::Open | Token::Quoted(_) | Token::Unclosed | Token::Word(_) => {}
             }
-            parts.push(self.one()?);
         }
-        Ok(joined(parts, Selection::And))
+        let alternatives = alternatives.into_iter().map(|parts| joined(parts, Selection::And)).collect();
+        required.insert(0, joined(alternatives, Selection::Or));
+        Ok(joined(required, Selection::And))
     }
 
     fn nested(&mut self, parse: fn(&mut Self) -> Result<Option<Selection>>) -> Result<Option<Selection>> {

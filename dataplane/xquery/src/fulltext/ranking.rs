@@ -25,14 +25,15 @@ impl Statistics {
     pub fn add_text(&mut self, counts: &[usize], length: usize) {
         self.texts += 1;
         self.words += length as u64;
-        self.add_occurrences(counts);
+        self.frequencies.resize(self.frequencies.len().max(counts.len()), 0);
+        self.add_phrases((0..counts.len()).filter(|phrase| counts[*phrase] > 0));
     }
 
     /// Adds the phrases of a text that has been counted already.
-    pub fn add_occurrences(&mut self, counts: &[usize]) {
-        self.frequencies.resize(self.frequencies.len().max(counts.len()), 0);
-        for (frequency, count) in self.frequencies.iter_mut().zip(counts) {
-            *frequency += u64::from(*count > 0);
+    pub fn add_phrases(&mut self, phrases: impl Iterator<Item = usize>) {
+        for phrase in phrases {
+            self.frequencies.resize(self.frequencies.len().max(phrase + 1), 0);
+            self.frequencies[phrase] += 1;
         }
     }
 
@@ -87,20 +88,31 @@ impl Bm25 {
     /// The score of a text of `length` words, which contains each phrase `counts` times.
     #[must_use]
     pub fn score(&self, counts: &[usize], length: usize) -> f64 {
+        self.score_of(counts.iter().copied().enumerate(), length)
+    }
+
+    /// The same for the phrases that it contains, in ascending order and each with its count.
+    #[must_use]
+    pub fn score_of(&self, counts: impl Iterator<Item = (usize, usize)>, length: usize) -> f64 {
         let relative = if self.mean_length > 0.0 { length as f64 / self.mean_length } else { 1.0 };
         let weight = SATURATION * (1.0 - LENGTH_WEIGHT + LENGTH_WEIGHT * relative);
-        counts.iter().zip(&self.rarities).fold(0.0, |sum, (count, rarity)| {
-            let count = *count as f64;
+        counts.fold(0.0, |sum, (phrase, count)| {
+            let (count, rarity) = (count as f64, self.rarities.get(phrase).copied().unwrap_or(0.0));
             sum + rarity * count * (SATURATION + 1.0) / (count + weight)
         })
     }
 
-    /// The score, mapped to the range from 0 to 1 that the standard requires of score variables.
+    /// The [`normalized`] score.
     #[must_use]
     pub fn relevance(&self, counts: &[usize], length: usize) -> f64 {
-        let score = self.score(counts, length);
-        score / (1.0 + score)
+        normalized(self.score(counts, length))
     }
+}
+
+/// Maps a score to the range from 0 to 1 that the standard requires of score variables.
+#[must_use]
+pub fn normalized(score: f64) -> f64 {
+    score / (1.0 + score)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `inline` | replaces calls and global variables that hide a collection or a condition |
 //! | `normalize` | substitutes variables that name a collection, moves other bindings out of the way, and moves steps into `unions` and `sorted` sequences |
-//! | `scans` | chooses an operator for each use of a collection: `delivery`, `pages`, `aggregates`, `keyed_aggregates`, `groups`, `group_values`, `ranking`, `sharing`, `values` |
+//! | `scans` | chooses an operator for each use of a collection: `delivery`, `pages`, `union_pages`, `aggregates`, `keyed_aggregates`, `groups`, `group_values`, `ranking`, `sharing`, `values` |
 //! | `lookups` | batches the lookups of a loop, which turns nested loops into index nested-loop joins |
 //!
 //! The operators rest on three analyses. `distributive` finds the expression that can be evaluated batch by batch,
@@ -36,6 +36,7 @@ mod shipment;
 mod sorted;
 mod state;
 mod static_types;
+mod union_pages;
 mod unions;
 mod values;
 

@@ -217,6 +217,7 @@ impl Planner {
             }
             _ => {}
         }
+        Self::convert_vectors(plan);
         self.push_into_union(plan);
         self.push_into_sorted(plan);
     }

@@ -12,13 +12,15 @@
 //! Placeholders fill the positions before the range, and the query fails if the consumer selects one.
 
 use super::delivery::with_sort_keys;
+use super::ranking::has_search;
 use super::shipment::Shipment;
 use super::state::Planner;
 use crate::compile::dependencies;
 use crate::compile::expressions::{
-    bound_slots, call, count_where, integer, is_call_of, local, reads_focus, simple_map, size, take, uses_focus,
+    bound_slots, call, count_where, flwor, integer, is_call_of, is_streaming, local, reads_focus, simple_map, size,
+    take, uses_focus,
 };
-use crate::compile::operators::{Last, Mode, Page};
+use crate::compile::operators::{Last, Mode, Page, Remote};
 use crate::compile::plan::{Builtin, Calling, Clause, Op, Plan, Predicate, Slot, SortKey};
 use crate::functions::placeholders;
 use crate::limits::LIST_SORT_KEYS_MAX;
@@ -177,6 +179,9 @@ impl Planner {
             }
             return false;
         }
+        if self.plan_union_page(sequence, &bounds, false) {
+            return false;
+        }
         let sorted_at = if let Op::Flwor(clauses, _) = &sequence.op { self.blocking_clause(clauses) } else { None };
         let is_sorted = |at: usize| {
             matches!(&sequence.op, Op::Flwor(clauses, _) if matches!(clauses[at], Clause::OrderBy { .. })
@@ -186,6 +191,16 @@ impl Planner {
             return false;
         }
         self.page_of(sequence, bounds, sorted_at, false)
+    }
+
+    /// Returns whether the sequence is a sorted loop over a union, whose members have become pages.
+    fn plan_union_page(&mut self, sequence: &mut Plan, bounds: &Bounds, counts_tuples: bool) -> bool {
+        let Some(end) = bounds.clone().end() else { return false };
+        let Some(members) = self.sort_members(sequence, counts_tuples) else { return false };
+        for member in members {
+            deeper(|| self.plan_range(member, Bounds::up_to(end.clone())));
+        }
+        true
     }
 
     /// Checks the items that an expression takes from a page, before any further predicate sees them.
@@ -215,10 +230,14 @@ impl Planner {
             _ => return false,
         };
         let Op::Flwor(clauses, _) = &plan.op else { return false };
-        let Some(at) = self.blocking_clause(clauses) else { return false };
+        let Some(at) = clauses.iter().position(|clause| !is_streaming(clause)) else { return false };
         let [Clause::OrderBy { .. }, Clause::Count(counter), rest @ ..] = &clauses[at..] else { return false };
-        Bounds::of_counter(rest.first(), *counter, &bound_here)
-            .is_some_and(|bounds| self.page_of(plan, bounds, Some(at), true))
+        let Some(bounds) = Bounds::of_counter(rest.first(), *counter, &bound_here) else { return false };
+        if self.blocking_clause(clauses).is_some() {
+            return self.page_of(plan, bounds, Some(at), true);
+        }
+        self.plan_union_page(plan, &bounds, true);
+        false
     }
 
     /// Replaces a sort key that is a list with a key for each value that it is likely to have. The last takes all further values,
@@ -244,6 +263,21 @@ impl Planner {
         Some(at + 1)
     }
 
+    /// See [`Page::tuple_remote`]. Columns count the nodes of a path, but not the results of most calls and constructors.
+    fn tuple_remote(&mut self, sorted: &Plan, sorted_at: usize, documents: Slot) -> Option<Remote> {
+        let Op::Flwor(clauses, result) = &sorted.op else { return None };
+        let is_call = |plan: &Plan| {
+            matches!(plan.op, Op::CallBuiltin(..) | Op::CallUser(..) | Op::CallDynamic(..) | Op::Construct(..))
+        };
+        let mut tuples = flwor(clauses[..=sorted_at].to_vec(), integer(1));
+        let is_wanted = self.type_of(result).occurrence != Occurrence::One
+            && (clauses.len() > sorted_at + 1 || count_where(result, &is_call) > 0)
+            && has_search(&tuples)
+            && !self.declarations.traits(sorted).has_effects;
+        is_wanted.then(|| with_sort_keys(&mut tuples, sorted_at, |one| one))??;
+        self.remote(&tuples, Shipment::computing(documents, Some("first")))
+    }
+
     /// Replaces a sequence with the scan of a page. `counts_tuples` says that the positions are those of its tuples.
     fn page_of(&mut self, sequence: &mut Plan, bounds: Bounds, sorted_at: Option<usize>, counts_tuples: bool) -> bool {
         let Bounds { mut first, last: Some(mut last), is_loose } = bounds else { return false };
@@ -262,6 +296,8 @@ impl Planner {
         let split_at = sorted_at.and_then(|at| self.split_list_key(&mut shipped, at));
         let sorts_lists = split_at.is_some();
         let sorted_at = split_at.or(sorted_at);
+        let tuple_remote =
+            sorted_at.filter(|_| !counts_tuples).and_then(|at| self.tuple_remote(&shipped, at, detached.documents));
         let ones = |items: Plan| match counts_tuples || self.type_of(&items).occurrence == Occurrence::One {
             true => integer(1),
             false => simple_map(items, integer(1)),
@@ -283,7 +319,7 @@ impl Planner {
             }
         };
         let remote = self.remote(&shipped, Shipment::computing(detached.documents, Some("first")));
-        let page = Page { first, last, order, sorts_lists, is_result: !is_loose, remote };
+        let page = Page { first, last, order, sorts_lists, is_result: !is_loose, remote, tuple_remote };
         *sequence = self.scan(detached, Mode::Page(Box::new(page)));
         true
     }

@@ -1,16 +1,18 @@
-//! Lets the shards compute the statistics of BM25, after which a score is a function of one item.
+//! Lets the shards compute the statistics of BM25, after which a score is a function of one item, and the counts of words.
 //!
 //! ```text
 //!  ft:statistics(E, …)  ─►  ft:add-statistics(scan(ft:statistics(E, …)))
+//!  ft:words(E, $p, $n)  ─►  ft:frequent-words(scan(ft:word-counts(E, $p)), $n)
 //!
 //!  let $scores := ft:score($found, $q)               let $scores := ft:statistics($found, (), $q)
 //!  for $item at $i in $found                    ─►   for $item in $found
 //!  order by $scores[$i]                              order by ft:bm25($item, $scores, (), $q)
 //! ```
 //!
-//! Soundness: statistics are sums of integers over the items of an operand that distributes over the collection.
-//! `ft:score` yields one score for each node, so a position identifies the same node in both sequences.
+//! Soundness: statistics are sums of integers over the items of an operand that distributes over the collection. So are
+//! the counts of words, if all nodes of a document are in one part. `ft:score` yields one score for each node, so a position identifies the same node in both sequences.
 
+use super::distributive::{Yields, input_of};
 use super::shipment::Shipment;
 use super::state::Planner;
 use super::static_types::is_nodes;
@@ -18,17 +20,29 @@ use crate::compile::expressions::{count_where, each_plan_mut, empty, local, size
 use crate::compile::operators::Mode;
 use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot};
 use crate::compile::{builtins, children_mut, reads};
-use crate::context::{FULL_TEXT_NAMESPACE, StaticContext};
+use crate::context::{DATABASE_NAMESPACE, FULL_TEXT_NAMESPACE, StaticContext};
 use crate::functions::ranking::{ADD_STATISTICS, BM25, STATISTICS, arguments_of};
+use crate::functions::suggestions::{FREQUENT_WORDS, WORD_COUNTS, WORDS};
+use crate::functions::vectors::{self, SIMILARITY, VECTOR};
 use crate::shards::Shape;
 use crate::stack::deeper;
 use crate::syntax::WITH_OPTIONS;
+use crate::syntax::ast::Span;
 use phoenixmldb_xdm::QName;
 use std::sync::Arc;
 
 fn full_text_call(name: &str, arguments: Vec<Plan>, context: &Arc<StaticContext>) -> Op {
     let builtin = builtins::find(&QName::new("", FULL_TEXT_NAMESPACE, name), arguments.len());
     Op::CallBuiltin(builtin.expect("the ranking functions exist"), arguments, context.clone())
+}
+
+/// Whether an expression has a full-text search, a score or a similarity, for which the coordinator would need every hit whole.
+pub(super) fn has_search(plan: &Plan) -> bool {
+    let is_search = |plan: &Plan| {
+        matches!(&plan.op, Op::CallBuiltin(builtin, ..) if builtin.entry.namespace == FULL_TEXT_NAMESPACE)
+            || vectors::arguments_of(plan, SIMILARITY).is_some()
+    };
+    count_where(plan, &is_search) > 0
 }
 
 /// `let $scores := ft:score($items, search)`.
@@ -80,21 +94,70 @@ impl Scores {
 }
 
 impl Planner {
+    /// Calls of a function for parts of some items, whose results add up to that for all. `None`, with nothing changed, unless the
+    /// items come from collections.
+    fn partial_calls(
+        &mut self,
+        name: &str,
+        arguments: &mut [Plan],
+        context: &Arc<StaticContext>,
+        span: Span,
+    ) -> Option<Plan> {
+        let (items, others) = arguments.split_first_mut()?;
+        let mut partial = |this: &mut Self, items: Plan| {
+            let call = |this: &mut Self, items: Plan| {
+                let copies = others.iter().map(|other| this.renamed(other.clone()));
+                Plan { op: full_text_call(name, std::iter::once(items).chain(copies).collect(), context), span }
+            };
+            if !this.is_driven(&items) {
+                return call(this, items);
+            }
+            let mut detached = this.detach(items, None);
+            detached.body = call(this, detached.body);
+            let remote = this.remote(&detached.body, Shipment::computing(detached.documents, None));
+            this.scan(detached, Mode::Partial(Shape::Aggregate, remote))
+        };
+        if self.is_driven(items) {
+            return Some(partial(self, take(items)));
+        }
+        let has_many_members = self.is_union(input_of(items));
+        let copies_per_member = others.iter().map(size).sum();
+        (has_many_members && self.afford(copies_per_member)).then(|| self.split_union(items, &mut partial))?
+    }
+
+    /// Plans `ft:statistics` and `ft:words`.
     pub(super) fn plan_statistics(&mut self, plan: &mut Plan) -> bool {
-        let is_driven = arguments_of(plan, STATISTICS).is_some_and(|arguments| self.is_driven(&arguments[0]));
-        if !is_driven || self.declarations.traits(plan).updates {
+        let is_words = arguments_of(plan, WORDS).is_some_and(|arguments| {
+            let items = &arguments[0];
+            self.distributes(items, &self.collection_input()) == Some(Yields::OwnNodes)
+                || self.has_disjoint_members(items)
+        });
+        if !is_words && arguments_of(plan, STATISTICS).is_none() || self.declarations.traits(plan).updates {
             return false;
         }
         let span = plan.span;
         let Op::CallBuiltin(_, arguments, context) = &mut plan.op else { return false };
-        let context = context.clone();
-        let mut detached = self.detach(take(&mut arguments[0]), None);
-        arguments[0] = take(&mut detached.body);
-        detached.body = take(plan);
-        let remote = self.remote(&detached.body, Shipment::computing(detached.documents, None));
-        let scan = self.scan(detached, Mode::Partial(Shape::Aggregate, remote));
-        *plan = Plan { op: full_text_call(ADD_STATISTICS, vec![scan], &context), span };
+        let (partial, combining, taken) =
+            if is_words { (WORD_COUNTS, FREQUENT_WORDS, 2) } else { (STATISTICS, ADD_STATISTICS, arguments.len()) };
+        let Some(parts) = self.partial_calls(partial, &mut arguments[..taken], context, span) else { return false };
+        let mut limit = arguments.split_off(taken);
+        limit.iter_mut().for_each(|limit| self.scans(limit, false));
+        plan.op = full_text_call(combining, std::iter::once(parts).chain(limit).collect(), context);
         true
+    }
+
+    /// Converts the arguments of `dbxml:similarity` to atomic values, which unlike arrays can be sent to the shards.
+    pub(super) fn convert_vectors(plan: &mut Plan) {
+        let is_similarity = vectors::arguments_of(plan, SIMILARITY).is_some();
+        let Op::CallBuiltin(_, arguments, context) = &mut plan.op else { return };
+        for argument in arguments.iter_mut().take(2).filter(|_| is_similarity) {
+            if vectors::arguments_of(argument, VECTOR).is_none() {
+                let convert =
+                    builtins::find(&QName::new("", DATABASE_NAMESPACE, VECTOR), 1).expect("dbxml:vector exists");
+                *argument =
+                    Plan { span: argument.span, op: Op::CallBuiltin(convert, vec![take(argument)], context.clone()) };
+            }
+        }
     }
 
     /// Replaces the scores that a loop reads by position with scores of its items. The types must be known.

@@ -170,22 +170,56 @@ impl Planner {
         }
     }
 
+    fn are_separate(&self, members: &[Plan]) -> bool {
+        let mut containers = HashSet::new();
+        members.iter().all(|member| {
+            self.distributes(member, &self.collection_input()) == Some(Yields::OwnNodes)
+                && container_of(member).is_some_and(|name| containers.insert(name))
+        })
+    }
+
     /// Recognises a union whose members can be aggregated one by one.
     fn separable_union(&self, plan: &Plan) -> Option<Yields> {
         match &plan.op {
             Op::Sequence(_) => self.is_union(plan).then_some(Yields::Anything),
             // Only one member is evaluated.
             Op::If(..) | Op::Switch(..) => self.is_union(plan).then_some(Yields::OwnNodes),
-            Op::Set(SetOp::Union, parts) => {
-                let mut containers = HashSet::new();
-                let is_separate = |part: &Plan| {
-                    self.distributes(part, &self.collection_input()) == Some(Yields::OwnNodes)
-                        && container_of(part).is_some_and(|name| containers.insert(name))
-                };
-                parts.iter().all(is_separate).then_some(Yields::OwnNodes)
-            }
+            Op::Set(SetOp::Union, parts) => self.are_separate(parts).then_some(Yields::OwnNodes),
             _ => None,
         }
+    }
+
+    /// Takes an expression that distributes over a union, and returns the concatenated results of `partial` for its members.
+    pub(super) fn split_union(
+        &mut self,
+        operand: &mut Plan,
+        partial: &mut dyn FnMut(&mut Self, Plan) -> Plan,
+    ) -> Option<Plan> {
+        self.distributes(operand, &|input| self.separable_union(input))?;
+        let copies = members(&input_of(operand).op).len();
+        if self.declarations.traits(operand).updates || !self.afford(copies.saturating_mul(size(operand))) {
+            return None;
+        }
+        let mut union = take(input_of(operand));
+        let expression = take(operand);
+        for member in members_mut(&mut union.op) {
+            let items = self.applied(&expression, take(member));
+            *member = partial(self, items);
+        }
+        if let Op::Set(_, parts) = &mut union.op {
+            union.op = Op::Sequence(std::mem::take(parts));
+        }
+        self.scans(&mut union, false);
+        Some(union)
+    }
+
+    /// Whether an expression yields only nodes of the members of a union, and no two members have the same document.
+    pub(super) fn has_disjoint_members(&self, plan: &Plan) -> bool {
+        let disjoint = |input: &Plan| match &input.op {
+            Op::Sequence(parts) => self.are_separate(parts).then_some(Yields::OwnNodes),
+            _ => self.separable_union(input),
+        };
+        self.distributes(plan, &disjoint) == Some(Yields::OwnNodes)
     }
 
     /// Splits an aggregate over a union into partial aggregates of its members.
@@ -193,28 +227,11 @@ impl Planner {
         let context = self.context_of(plan);
         let span = plan.span;
         let Some((aggregate, operand)) = Aggregate::of(&mut plan.op) else { return false };
-        if self.distributes(operand, &|input| self.separable_union(input)).is_none()
-            || self.declarations.traits(operand).updates
-        {
-            return false;
-        }
-        let mut union = take(input_of(operand));
-        if !self.afford(members(&union.op).len().saturating_mul(size(operand))) {
-            *input_of(operand) = union;
-            return false;
-        }
-        let expression = take(operand);
-        for member in members_mut(&mut union.op) {
-            let items = self.applied(&expression, take(member));
-            *member = match self.is_driven(&items) {
-                true => self.partial_scan(aggregate, items, &context, span),
-                false => Plan { span, ..self.partial(aggregate, items, &context) },
-            };
-        }
-        if let Op::Set(_, parts) = &mut union.op {
-            union.op = Op::Sequence(std::mem::take(parts));
-        }
-        self.scans(&mut union, false);
+        let mut partial = |this: &mut Self, items: Plan| match this.is_driven(&items) {
+            true => this.partial_scan(aggregate, items, &context, span),
+            false => Plan { span, ..this.partial(aggregate, items, &context) },
+        };
+        let Some(union) = self.split_union(operand, &mut partial) else { return false };
         self.finish_aggregate(plan, union);
         true
     }

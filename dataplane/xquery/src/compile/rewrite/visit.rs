@@ -167,7 +167,7 @@ macro_rules! walker {
                             }
                             let (Last::Position(last) | Last::Length(last)) = &$($m)? page.last;
                             f(last, Caught);
-                            if let Some(remote) = &$($m)? page.remote {
+                            for remote in [&$($m)? page.remote, &$($m)? page.tuple_remote].into_iter().flatten() {
                                 $remote(remote, f);
                             }
                         }

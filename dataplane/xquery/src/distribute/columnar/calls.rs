@@ -3,12 +3,13 @@
 use super::expression::{Expression, NamePart};
 use super::purity::depends_on_more_than_arguments;
 use super::translate::{Translator, is_constant};
+use crate::compile::children_mut;
 use crate::compile::expressions::{simple_map, take};
 use crate::compile::plan::{Global, Op, Plan, mirrored};
-use crate::compile::{SearchCall, children_mut};
 use crate::context::FULL_TEXT_NAMESPACE;
 use crate::distribute::document_query::{Compiled, DocumentQuery};
-use crate::distribute::nodes::{function_conversion, reads_focus, standard_call};
+use crate::distribute::nodes::{constant, function_conversion, reads_focus, standard_call};
+use crate::functions::vectors::is_vector_function;
 use crate::limits::COLUMN_DEPTH_MAX;
 use phoenixmldb_xdm::QName;
 use phoenixmldb_xdm::atomic::compare;
@@ -48,6 +49,13 @@ fn as_map_or_array(function: Plan) -> Plan {
     simple_map(function, Plan::from(Op::If(Box::new(is_array), item(), Box::new(map))))
 }
 
+/// The node of a call that asks for the name of its document. `None` inside: the context item.
+fn document_name_argument(plan: &Plan) -> Option<Option<&Plan>> {
+    let Op::CallBuiltin(builtin, arguments, _) = &plan.op else { return None };
+    let (key, node) = arguments.split_last().filter(|_| matches!(builtin.entry.local, "metadata" | "doc-metadata"))?;
+    (constant(key)?.as_text()? == "dbxml:name").then_some(node.first())
+}
+
 fn obstacle(op: &Op) -> String {
     match op {
         Op::CallBuiltin(builtin, ..) if builtin.entry.namespace == FULL_TEXT_NAMESPACE => {
@@ -74,6 +82,7 @@ impl Translator<'_> {
                     || (0..arguments.len()).any(takes_nodes)
                     || depends_on_more_than_arguments(builtin)
                     || builtin.entry.namespace == FULL_TEXT_NAMESPACE
+                    || is_vector_function(builtin.entry)
                     || standard_call(plan).is_some_and(|(name, _)| NATIVE_FUNCTIONS.contains(&name)))
             }
             Op::CallUser(index, _) => {
@@ -135,7 +144,7 @@ impl Translator<'_> {
     }
 
     /// Makes the engine evaluate a constant once, by turning it into a global variable.
-    fn hoisted(&mut self, plan: &Plan) -> Plan {
+    pub(super) fn hoisted(&mut self, plan: &Plan) -> Plan {
         if matches!(plan.op, Op::Const(_) | Op::Global(_)) {
             return plan.clone();
         }
@@ -163,8 +172,11 @@ impl Translator<'_> {
             let wanted = SequenceType::new(ItemType::Atomic(target), occurrence);
             return self.expression(&Plan::from(Op::Convert(Box::new(operand.clone()), wanted)));
         }
-        if let Some(call) = SearchCall::of(plan).filter(|call| call.search.iter().all(is_constant)) {
-            return self.search(plan, &call);
+        if let Some(translated) = self.search_or_score(plan) {
+            return translated;
+        }
+        if let Some(node) = document_name_argument(plan) {
+            return Expression::DocumentName(self.operand_or_focus(node));
         }
         match (&plan.op, standard_call(plan)) {
             (_, Some((name, arguments))) if NATIVE_FUNCTIONS.contains(&name) => self.native(name, arguments.first()),
@@ -196,11 +208,15 @@ impl Translator<'_> {
         }
     }
 
-    fn native(&mut self, function: &str, argument: Option<&Plan>) -> Expression {
-        let argument = match argument {
-            Some(argument) => self.boxed(argument),
+    fn operand_or_focus(&mut self, operand: Option<&Plan>) -> Box<Expression> {
+        match operand {
+            Some(operand) => self.boxed(operand),
             None => Box::new(self.focus()),
-        };
+        }
+    }
+
+    fn native(&mut self, function: &str, argument: Option<&Plan>) -> Expression {
+        let argument = self.operand_or_focus(argument);
         match function {
             "data" => Expression::Data(argument),
             "exactly-one" => Expression::Checked(argument, Occurrence::One, None),
@@ -220,20 +236,6 @@ impl Translator<'_> {
         let other = self.hoisted(other);
         let test = Plan::from(Op::GeneralCompare(op, Box::new(self.parameter(0)), Box::new(other.clone()), None));
         Expression::Compare { values: self.boxed(values), op, other: self.add_call(other), test: self.add_call(test) }
-    }
-
-    fn search(&mut self, plan: &Plan, call: &SearchCall) -> Expression {
-        let items = self.boxed(&call.searched);
-        let mut test = plan.clone();
-        let Op::CallBuiltin(_, arguments, _) = &mut test.op else { unreachable!("a search is a call") };
-        if !arguments[1..].iter().all(is_constant) {
-            return self.unknown("a search without some content");
-        }
-        arguments[0] = self.parameter(0);
-        arguments[1..].iter_mut().for_each(|argument| *argument = self.hoisted(argument));
-        let listed = self.constant_call(&Plan::from(Op::SquareArray(call.search.clone())));
-        self.searches.push(listed);
-        Expression::Search { items, search: self.searches.len() - 1, test: self.add_call(test) }
     }
 
     /// A copy of a computation, with parameters in place of the operands that read the document. If errors are caught, it also

@@ -1,7 +1,7 @@
 //! The form in which columns evaluate a fragment.
 
 use crate::distribute::document_query::DocumentQuery;
-use phoenixmldb_xdm::atomic::compare;
+use phoenixmldb_xdm::atomic::{arithmetic, compare};
 use phoenixmldb_xdm::types::{NameTest, Occurrence};
 
 /// The variable that holds the document node.
@@ -23,12 +23,32 @@ pub struct ColumnPlan {
     pub calls: DocumentQuery,
     /// What each [`Expression::Step`] does.
     pub moves: Vec<Move>,
-    /// For each [`Expression::Search`], the call that gives an array of its arguments.
-    pub(super) searches: Vec<usize>,
+    /// One for each [`Expression::Search`].
+    pub(super) searches: Vec<PlannedSearch>,
     /// How many variables the body has.
     pub variables: usize,
     /// The first construct that needs a document, in words.
     pub obstacle: Option<String>,
+}
+
+#[derive(Debug)]
+pub(super) struct PlannedSearch {
+    /// The call that gives an array with the statistics, for a score, and with the search.
+    pub(super) arguments: usize,
+    pub(super) used_for: SearchUse,
+}
+
+/// What an [`Expression::Search`] yields.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SearchUse {
+    /// Whether any item matches.
+    Test,
+    /// The result of `ft:relevance`.
+    Relevance,
+    /// The result of `ft:bm25`.
+    Bm25,
+    /// The operand of [`Aggregate::Statistics`].
+    Statistics,
 }
 
 /// What the items of a plan's body mean. A *row* is a list of members, each followed by [`Expression::End`].
@@ -66,6 +86,8 @@ pub enum Aggregate {
     First,
     /// The same for the last one.
     Last,
+    /// The result of `ft:statistics`.
+    Statistics,
 }
 
 /// The axes that columns can follow.
@@ -193,13 +215,19 @@ pub enum Expression {
     Call(usize, Vec<Self>),
     /// A part of the name of an optional node.
     Name(Box<Self>, NamePart),
+    /// The name of the document of an optional node.
+    DocumentName(Box<Self>),
+    /// An operator with at least one operand that is a double. Its results are not remembered.
+    Arithmetic(arithmetic::Op, Box<Self>, Box<Self>),
     /// A full-text search that is the same for all documents.
     Search {
         /// What is searched.
         items: Box<Self>,
-        /// An index into [`ColumnPlan::word_queries`].
+        /// An index into [`ColumnPlan::bind_searches`].
         search: usize,
-        /// The call that searches its argument.
+        /// What it yields.
+        used_for: SearchUse,
+        /// The call that gives the result for its argument, if no index does.
         test: usize,
     },
     /// A general comparison by codepoints with a value that is the same for all documents.

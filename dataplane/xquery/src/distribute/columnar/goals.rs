@@ -1,17 +1,15 @@
 //! Recognizes the aggregates, groups, distinct values and pages that the planner sends to shards.
 
-use super::expression::{Aggregate, ColumnPlan, DOCUMENT, Direction, Expression, Goal};
+use super::expression::{Aggregate, ColumnPlan, DOCUMENT, Direction, Expression, Goal, SearchUse};
 use super::translate::{Translator, is_constant};
 use crate::compile::dependencies;
 use crate::compile::expressions::size;
 use crate::compile::plan::{Clause, GroupKey, Op, Plan};
-use crate::context::DynamicContext;
 use crate::distribute::combine::Combine;
 use crate::distribute::document_query::Compiled;
 use crate::distribute::nodes::standard_call;
 use crate::distribute::reduction::Reduction;
-use crate::distribute::text_search::{texts_of, word_query};
-use crate::fulltext::inverted::WordQuery;
+use crate::functions::ranking::{STATISTICS, arguments_of};
 use crate::limits::COLUMN_OPERATIONS_MAX;
 
 impl ColumnPlan {
@@ -26,14 +24,6 @@ impl ColumnPlan {
         let calls = translator.take_calls();
         let Translator { moves, searches, variables, obstacle, tuple_keys, .. } = translator;
         Self { body, goal, tuple_keys, calls, moves, searches, variables: variables.len(), obstacle }
-    }
-
-    /// Each full-text search of the plan, if the positions of words can answer it.
-    #[must_use]
-    pub fn word_queries(&self, context: &DynamicContext) -> Vec<Option<WordQuery>> {
-        let mut runner = self.calls.runner(context);
-        let bind = |call: &usize| word_query(&texts_of(&runner.call(*call, []).ok()?.iter().next()?)?);
-        self.searches.iter().map(bind).collect()
     }
 }
 
@@ -212,6 +202,9 @@ impl Translator<'_> {
 
     /// A partial aggregate, and what each tuple contributes to it.
     fn aggregate(&mut self, plan: &Plan) -> Option<(Aggregate, Expression)> {
+        if let Some([_, search @ ..]) = arguments_of(plan, STATISTICS) {
+            return Some((Aggregate::Statistics, self.indexed_call(plan, search, SearchUse::Statistics)));
+        }
         let mut call = plan.clone();
         let (operand, is_numeric) = match (&mut call.op, standard_call(plan)) {
             (Op::Count(operand), _) => return Some((Aggregate::Count, self.count(operand))),

@@ -18,9 +18,11 @@ mod goals;
 mod paths;
 mod positions;
 mod purity;
+mod searches;
 mod translate;
 mod tuples;
 
 pub use expression::{
-    Aggregate, ColumnPlan, DOCUMENT, Direction, Expression, Focus, Goal, ITEMS, Move, NamePart, NodeTest,
+    Aggregate, ColumnPlan, DOCUMENT, Direction, Expression, Focus, Goal, ITEMS, Move, NamePart, NodeTest, SearchUse,
 };
+pub use searches::ColumnSearch;

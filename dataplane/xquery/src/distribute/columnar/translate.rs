@@ -1,6 +1,6 @@
 //! Translates variables, conditions and FLWOR expressions.
 
-use super::expression::{DOCUMENT, Expression, Focus, Move};
+use super::expression::{DOCUMENT, Expression, Focus, Move, PlannedSearch};
 use super::expression::{Direction, NodeTest};
 use super::purity::has_only_pure_functions;
 use crate::compile::dependencies;
@@ -13,13 +13,15 @@ use phoenixmldb_xdm::json::ITEM;
 use phoenixmldb_xdm::types::NameTest;
 use phoenixmldb_xdm::types::{ItemType, Occurrence, SequenceType};
 use phoenixmldb_xdm::{Atomic, AtomicType, Item, Sequence};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 pub(super) struct Translator<'c> {
     pub(super) compiled: &'c Compiled,
     pub(super) moves: Vec<Move>,
     pub(super) calls: Vec<Plan>,
-    pub(super) searches: Vec<usize>,
+    pub(super) searches: Vec<PlannedSearch>,
+    /// The variables that hold a score, or a result of arithmetic with one.
+    pub(super) scores: HashSet<Slot>,
     pub(super) arguments_max: usize,
     /// Operands that are the same for all documents, and follow the fragment's own global variables.
     pub(super) constants: Vec<Global>,
@@ -55,6 +57,7 @@ impl<'c> Translator<'c> {
             }],
             calls: Vec::new(),
             searches: Vec::new(),
+            scores: HashSet::new(),
             arguments_max: 1,
             constants: Vec::new(),
             variables: vec![true],
@@ -82,6 +85,14 @@ impl<'c> Translator<'c> {
         let variable = self.variable(is_single);
         self.slots.insert(slot, variable);
         variable
+    }
+
+    /// The value of a `let`, and its variable.
+    fn bind_value(&mut self, slot: Slot, declared: Option<&SequenceType>, value: &Plan) -> (Box<Expression>, usize) {
+        if self.is_scored(value) {
+            self.scores.insert(slot);
+        }
+        (self.typed(value, declared).into(), self.bind(slot, false))
     }
 
     pub(super) fn focus(&mut self) -> Expression {
@@ -169,8 +180,8 @@ impl<'c> Translator<'c> {
                 Expression::Map(self.boxed(input), item, self.with_focus(item, each).into())
             }
             Op::Let(slot, declared, value, body) => {
-                let value = self.typed(value, declared.as_ref());
-                Expression::Let(value.into(), self.bind(*slot, false), self.boxed(body))
+                let (value, variable) = self.bind_value(*slot, declared.as_ref(), value);
+                Expression::Let(value, variable, self.boxed(body))
             }
             Op::Flwor(clauses, result) => self.clauses(clauses, &mut |this| this.expression(result)),
             Op::Quantified(every, clauses, condition) => {
@@ -230,8 +241,8 @@ impl<'c> Translator<'c> {
                 Expression::Numbered { items, focus, is_reverse: false, each: this.clauses(later, rest).into() }
             }
             Clause::Let { slot, declared_type, value } => {
-                let value = this.typed(value, declared_type.as_ref());
-                Expression::Let(value.into(), this.bind(*slot, false), this.clauses(later, rest).into())
+                let (value, variable) = this.bind_value(*slot, declared_type.as_ref(), value);
+                Expression::Let(value, variable, this.clauses(later, rest).into())
             }
             Clause::Where(condition) => this.expression(condition).choose(this.clauses(later, rest), Expression::EMPTY),
             Clause::For { .. } => this.unknown("a for clause with allowing empty"),
