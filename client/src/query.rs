@@ -17,7 +17,7 @@ use phoenixmldb_proto::v1::query_service_client::QueryServiceClient;
 use phoenixmldb_proto::v1::{
     Consistency, DescribeContainerRequest, DescribeContainerResponse, DescriptionView, ExecuteRequest, ExecuteResponse,
     ExplainRequest, KillQueryRequest, ListQueriesRequest, ListQueriesResponse, ListQueryStatisticsRequest,
-    ListQueryStatisticsResponse, QueryOptions, QueryOrder, QuerySummary, ResultItem, Variable,
+    ListQueryStatisticsResponse, QueryOptions, QueryOrder, QuerySummary, ResultItem, TypedValue, Variable,
 };
 use phoenixmldb_types::generation::COMPLETE_UPGRADE;
 use tokio::time::Instant;
@@ -93,6 +93,16 @@ impl QueryStream {
     pub fn summary(&self) -> Option<&QuerySummary> {
         self.summary.as_ref()
     }
+}
+
+/// Binds a vector of `f32` or `f64`, such as an embedding, to a variable. The query sees a sequence of `xs:double`.
+#[must_use]
+pub fn vector<T: Copy + Into<f64>>(name: &str, numbers: &[T]) -> Variable {
+    let value = |&number: &T| {
+        let number: f64 = number.into();
+        TypedValue { r#type: "xs:double".to_owned(), value: format!("{number:e}").replace("inf", "INF") }
+    };
+    Variable { name: name.to_owned(), values: numbers.iter().map(value).collect() }
 }
 
 pub(crate) fn queries(channel: Channel) -> QueryServiceClient<Channel> {

@@ -241,7 +241,8 @@ def test_the_timeout_is_an_option_that_errors_refer_to(page: Page, cluster: Clus
 def test_element_names_are_completed_and_a_namespace_is_hinted(page: Page, cluster: Cluster, container: str) -> None:
     put(page, cluster.url(), container, "l.xml", '<TEI xmlns="urn:tei"><persName key="k">Theo</persName></TEI>')
     visit(page, cluster.url(), "query")
-    for start, completed in [("//pers", "//*:persName"), ("//@k", "//@key"), (", web:red", ", web:redirect")]:
+    functions = [(f", {name[:-2]}", name) for name in ("web:redirect", "ft:words", "dbxml:similarity", "dbxml:vector")]
+    for start, completed in [("//pers", "//*:persName"), ("//@k", "//@key"), *functions]:
         write(page, f'collection("{container}"){start}')
         page.keyboard.press("Control+Space")
         expect(editor(page)).to_contain_text(completed)

@@ -193,6 +193,23 @@ internal static class ClientTests
         Contains("$v", (await ThrowsAsync<ArgumentException>(() => EvaluateAsync("$v", new Sale("C1", 2)))).Message);
     }
 
+    public static async Task FloatArraysAreSequencesAndVectors()
+    {
+        const string similarity = "round(dbxml:similarity([1, 0], $v), 3)";
+        float[] padded = [0, 0.3f, 0.4f];
+        Memory<float> slice = padded.AsMemory(1);
+        foreach (object vector in new object[] { padded[1..], new[] { 0.3, 0.4 }, slice, (ReadOnlyMemory<float>)slice })
+        {
+            Equal("0.3 0.4", string.Join(' ', await EvaluateAsync("$v", vector)));
+            Equal(0.6, (await EvaluateAsync(similarity, vector))[0].As<double>());
+        }
+
+        float[] invalid = [1, float.NaN];
+        Equal("1 NaN", string.Join(' ', await EvaluateAsync("$v", invalid)));
+        Contains("NaN", (await ThrowsAsync<PhoenixmlDbException>(() => EvaluateAsync(similarity, invalid))).Message);
+        await ThrowsAsync<ArgumentException>(() => EvaluateAsync("$v", new JsonArray(float.NaN)));
+    }
+
     public static async Task ConversionsNeverLoseInformationSilently()
     {
         Equal(12_000_000, await Client.QuerySingleAsync<int>("1.2e7"));

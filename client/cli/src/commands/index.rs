@@ -35,6 +35,7 @@ Examples:
   phoenixmldb-cluster index create orders total
   phoenixmldb-cluster index create orders 'prices: total, @price'
   phoenixmldb-cluster index create orders 'recent: (customer, date as dateTime)'
+  phoenixmldb-cluster index create chunks 'embedding as vector(384)'
   phoenixmldb-cluster index create users /map/email --unique")]
     Create {
         /// Container name

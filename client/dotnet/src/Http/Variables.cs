@@ -17,6 +17,8 @@ internal static class Variables
     private static JsonNode? Sequence(string name, object? value) => value switch
     {
         null => null,
+        ReadOnlyMemory<float> numbers => Sequence(name, numbers.ToArray()),
+        Memory<float> numbers => Sequence(name, numbers.ToArray()),
         IEnumerable items and not (string or byte[] or JsonNode or IDictionary) =>
             new JsonArray([.. items.OfType<object>().Select(item => Item(name, item))]),
         _ => Item(name, value),

@@ -9,7 +9,7 @@ public sealed record QueryOptions : ReadOptions
     /// <summary>
     /// External variables by name, without the dollar sign. A value is a string, number, Boolean, date, time,
     /// duration, byte array, <c>XElement</c>, <c>XDocument</c>, <c>JsonNode</c> or <c>JsonElement</c>. A collection
-    /// of those is a sequence, and null is the empty sequence.
+    /// of those is a sequence, as is a <c>ReadOnlyMemory</c> or <c>Memory</c> of floats. Null is the empty sequence.
     /// </summary>
     public IDictionary<string, object?> Parameters { get; init; } = new Dictionary<string, object?>();
 

@@ -12,7 +12,7 @@ from ._http import Request, Response, json_object
 from ._options import checked_timeout
 from ._result import Result
 from ._retry import ConnectionFailure, Effect, unreachable
-from ._values import encode_variables
+from ._values import encode_variables, plain
 from .errors import PhoenixmlError, from_problem
 from .models import Consistency, Item, Summary, parse_item, parse_summary
 
@@ -70,7 +70,7 @@ _MEMBERS = {
 
 def _advise_tuple(variables: Variables, error: PhoenixmlError) -> str | None:
     for name, value in variables.items():
-        if isinstance(value, list) and f"${name.removeprefix('$')} does not match the type" in error.message:
+        if f"${name.removeprefix('$')} does not match the type" in error.message and isinstance(plain(value), list):
             return f"a list is an XQuery array; for a sequence, pass {name!r} as a tuple"
     return None
 

@@ -1,5 +1,6 @@
 """Converts between Python values and XQuery items."""
 
+import array
 import base64
 import json
 import math
@@ -33,10 +34,26 @@ def _parse_json(text: str) -> Any:
     return _parse_json_start(text)[0]
 
 
+# The type codes of booleans, integers and floats. For others, `tolist` can mislead: it turns a datetime64 into an int.
+_NUMERIC_CODES = frozenset("?bBhHiIlLqQnNefd")
+
+
+def plain(value: Any) -> Any:
+    """Converts a numeric `array.array`, NumPy array or NumPy scalar to built-in types, without importing NumPy."""
+    code = value.typecode if isinstance(value, array.array) else getattr(getattr(value, "dtype", None), "char", None)
+    return value.tolist() if code in _NUMERIC_CODES else value
+
+
+def _plain_json(value: object) -> object:
+    if (converted := plain(value)) is value:
+        raise TypeError
+    return converted
+
+
 def json_text(value: object, decimal_format: str = "") -> str:
-    """Like json.dumps, but also writes decimals with all their digits, and dates and times as strings."""
+    """Like json.dumps, but also writes numeric arrays, decimals with all their digits, and dates and times as text."""
     try:
-        return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+        return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_plain_json)
     except TypeError:
         pass
     if isinstance(value, Mapping):
@@ -75,6 +92,7 @@ def _encode_sequence(name: str, value: object) -> list[object]:
         return [item for member in value for item in _encode_sequence(name, member)]
     if value is None:
         return []
+    value = plain(value)
     if isinstance(value, str | bool):
         return [value]
     kind, text = _typed(name, value)

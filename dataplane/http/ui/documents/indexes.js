@@ -3,7 +3,8 @@
 import { path, request, requestJson } from "../shared/api.js";
 import { ask, openDialog } from "../shared/dialogs.js";
 import { debounce, fill, h, patch } from "../shared/dom.js";
-import { capitalize, shellQuote } from "../shared/format.js";
+import { capitalize, plural, shellQuote } from "../shared/format.js";
+import { VECTOR_DIMENSIONS_MAX } from "../shared/limits.js";
 import { may } from "../shared/permissions.js";
 import { badge, button, errorNotice, field, input, loading, notice, select, table } from "../shared/widgets.js";
 
@@ -20,6 +21,20 @@ function withScope(definition, scope) {
   // The server would read the scope as one more path.
   if (/(^|[,:])$/.test(definition.trim())) throw new Error("the definition is incomplete");
   return `${definition.trim()} ${scope}`;
+}
+
+/** @param {Index} index */
+function isVectorIndex({ definition }) {
+  return / as vector\(\d+\)$/.test(definition);
+}
+
+/** Counting asks every shard, so it is done only to find invalid vectors, and may fail. @param {string} container */
+async function listIndexes(container) {
+  /** @param {boolean} [counts] @returns {Promise<{indexes: Index[]}>} */
+  const list = (counts) => requestJson("GET", path`/v1/containers/${container}/indexes`, { parameters: { counts } });
+  const listed = await list();
+  const needsCounts = listed.indexes.some(isVectorIndex) && listed.indexes.every(({ state }) => state !== "building");
+  return needsCounts ? list(true).catch(() => listed) : listed;
 }
 
 /** @param {string} container @param {Index} index */
@@ -42,12 +57,14 @@ export function showIndexes(container) {
   const failure = h("div");
   const name = input({ required: true, placeholder: "by-total" });
   const definition = input({ required: true, placeholder: "total as number" });
+  const dimensions = input({ type: "number", min: 1, max: VECTOR_DIMENSIONS_MAX, placeholder: "none" });
   const scope = select([["", "Local"], ["global", "Global"], ["unique", "Unique"]], "");
   const form = h(
     "form",
     { class: "index-form", onsubmit: create },
     field("Name", name),
     field("Definition", definition),
+    field("Vector dimensions", dimensions),
     field("Scope", scope),
     h("button", "button primary", "Create index"),
   );
@@ -55,7 +72,8 @@ export function showIndexes(container) {
     h("code", "chip", example)
   );
   const scopes = "A lookup in a global index asks only the shards that have the value. " +
-    "A unique index is global, and rejects duplicate values.";
+    "A unique index is global, and rejects duplicate values. " +
+    "For a vector index, enter a path and its dimensions.";
   const dialog = openDialog(
     `Indexes of ${container}`,
     "wide",
@@ -87,7 +105,12 @@ export function showIndexes(container) {
       });
     return [
       index.automatic ? `${index.name} (automatic)` : index.name,
-      h("code", "", index.definition),
+      h(
+        "div",
+        "row tight",
+        h("code", "", index.definition),
+        isVectorIndex(index) && !!index.unspecific && badge(plural(index.unspecific, "invalid vector"), "bad"),
+      ),
       index.outdated && index.state === "complete"
         ? badge("outdated", "warn")
         : badge(index.state, TONES[index.state] ?? "warn"),
@@ -97,8 +120,7 @@ export function showIndexes(container) {
 
   async function refresh() {
     try {
-      /** @type {{indexes: Index[]}} */
-      const { indexes } = await requestJson("GET", path`/v1/containers/${container}/indexes`);
+      const { indexes } = await listIndexes(container);
       const columns = ["Name", "Definition", "State", { title: "", class: "actions" }];
       fill(
         list,
@@ -121,7 +143,8 @@ export function showIndexes(container) {
     event.preventDefault();
     fill(failure);
     try {
-      const scoped = withScope(definition.value, scope.value);
+      const type = dimensions.value && ` as vector(${dimensions.valueAsNumber})`;
+      const scoped = withScope(definition.value.trim() + type, scope.value);
       // The server names an index after its path, which need not be valid as an explicit name.
       const target = name.value.trim() === definition.value.trim() ? scoped.trim() : name.value.trim();
       await request("PUT", path`/v1/containers/${container}/indexes/${target}`, { json: { definition: scoped } });

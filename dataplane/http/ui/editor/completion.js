@@ -7,9 +7,9 @@ import { KEYWORDS } from "./xquery-mode.js";
 
 const COMMON_FUNCTIONS = `avg collection concat contains count current-date current-dateTime data dbxml:binary-doc
   dbxml:containers dbxml:copy dbxml:delete dbxml:json-append dbxml:json-merge dbxml:json-remove dbxml:json-set
-  dbxml:metadata dbxml:move dbxml:put dbxml:remove-metadata dbxml:set-metadata
-  dbxml:user dbxml:uuid distinct-values doc document-uri empty ends-with exists fn:hash format-date format-number
-  ft:contains ft:mark ft:score ft:snippets hash head last local-name lower-case map:keys map:merge matches max min name
+  dbxml:metadata dbxml:move dbxml:put dbxml:remove-metadata dbxml:set-metadata dbxml:similarity dbxml:user dbxml:uuid
+  dbxml:vector distinct-values doc document-uri empty ends-with exists fn:hash format-date format-number ft:contains
+  ft:mark ft:score ft:snippets ft:words hash head last local-name lower-case map:keys map:merge matches max min name
   normalize-space not number parse-json position replace request:cookie request:cookie-names request:header
   request:header-names request:method request:parameter request:parameter-names request:path request:query
   rest:base-uri rest:uri reverse round serialize sort starts-with string string-join string-length subsequence substring

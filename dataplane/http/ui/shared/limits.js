@@ -85,5 +85,8 @@ export const VIOLATION_CHARACTERS_MAX = 500;
 /** Nodes that keep changing their state could otherwise add thousands of rows to the Metrics screen. */
 export const INCIDENTS_MAX = 50;
 
+/** The server refuses a vector index with more dimensions. */
+export const VECTOR_DIMENSIONS_MAX = 4096;
+
 /** Paths that the Structure tab shows at first: a row with its links has dozens of elements. */
 export const STRUCTURE_ROWS = 300;

@@ -3,6 +3,7 @@
 
 use super::SHARDS;
 use crate::shared::{Servers, document, load, texts};
+use phoenixmldb_client::query::vector;
 use phoenixmldb_client::v1::{ContainerOptions, QueryOptions, TypedValue, Variable};
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_cluster_tests::{cli, ok, refused, turn};
@@ -80,6 +81,20 @@ pub(super) async fn queries_over_all_shards_are_complete_and_ordered(servers: &S
     let query = "declare variable $least external; count(collection('orders')//order[total > $least])";
     let result = client.query_with(query, vec![variable], QueryOptions::default()).await.unwrap();
     assert_eq!(result.items[0].text, expected.len().to_string());
+
+    // A vector is an ordinary sequence of numbers, which only the vector functions require to be finite.
+    let with_vector = |body: &str, variable: Variable| {
+        let query = format!("declare variable $v external; {body}");
+        async move { client.query_with(&query, vec![variable], QueryOptions::default()).await }
+    };
+    let special = vector("v", &[0.1, -1e300, f64::NEG_INFINITY, f64::NAN]);
+    let joined = with_vector("string-join($v, ' ')", special).await.unwrap();
+    assert_eq!(joined.items[0].text, "0.1 -1.0E300 -INF NaN");
+    let similarity = "round(dbxml:similarity([1, 0], $v), 3)";
+    let embedding: Vec<f32> = vec![0.3, 0.4];
+    assert_eq!(with_vector(similarity, vector("v", &embedding)).await.unwrap().items[0].text, "0.6");
+    let refusal = with_vector(similarity, vector("v", &[1.0, f32::NAN])).await.unwrap_err();
+    assert!(refusal.to_string().contains("NaN"), "{refusal}");
 
     // Errors have their W3C code, and their place in the query as the user wrote it.
     assert_eq!(error(client, "for $x in\n  collection('orders' return $x").await.0, Code::QueryStatic);

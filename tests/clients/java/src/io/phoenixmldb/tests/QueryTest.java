@@ -1,6 +1,7 @@
 package io.phoenixmldb.tests;
 
 import static io.phoenixmldb.tests.Failures.assertCode;
+import static io.phoenixmldb.tests.Failures.assertInvalid;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -37,6 +38,25 @@ final class QueryTest extends ClusterFixture {
         assertBound(Map.of("a", small), "map {\"a\":" + small.toPlainString() + "}");
         assertBound(db.query("<a xmlns='urn:a'/>").single().asElement(), "element <a xmlns=\"urn:a\"/>");
         assertBound(null);
+    }
+
+    @Test
+    void floatArraysAreSequencesOrJsonArrays() {
+        assertBound(new float[] {0.1f, Float.NaN}, "xs:float 0.1", "xs:float NaN");
+        assertBound(new double[] {0.1, -2}, "xs:double 0.1", "xs:double -2");
+        assertBound(new float[0]);
+        assertBound(Map.of("a", List.of(new float[] {0.1f}, new double[] {0.2})), "map {\"a\":[[0.1],[0.2]]}");
+        assertInvalid("finite", () -> assertBound(Map.of("a", new float[] {Float.NaN})));
+    }
+
+    @Test
+    void floatArraysAndListsAreVectors() {
+        Query similarity = Query.of("declare variable $v external; round(dbxml:similarity([1, 0], $v), 3)");
+        for (Object vector : List.of(new float[] {3, 4}, new double[] {3, 4}, List.of(3f, 4f))) {
+            assertEquals("0.6", db.query(similarity.bind("v", vector)).single().toString());
+        }
+        Query invalid = similarity.bind("v", new float[] {1, Float.NaN});
+        assertTrue(assertThrows(QueryException.class, () -> db.query(invalid)).getMessage().contains("NaN"));
     }
 
     @Test

@@ -38,8 +38,8 @@ public final class Query {
      * Binds an external variable, named without its dollar sign.
      *
      * @param value a string, boolean, number, {@code UUID}, enum constant, {@code byte[]}, a date, time or duration of
-     *     {@code java.time}, a DOM document or element, a {@code Map} (passed as JSON), a {@code Collection} of these
-     *     (a sequence), or null (the empty sequence)
+     *     {@code java.time}, a DOM document or element, a {@code Map} (passed as JSON), a {@code Collection} of these,
+     *     a {@code float[]} or a {@code double[]} (each a sequence), or null (the empty sequence)
      */
     public Query bind(String name, Object value) {
         Map<String, Object> bound = Arguments.with(variables, name, Variables.encode(name, value));

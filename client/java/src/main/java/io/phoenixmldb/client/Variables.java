@@ -25,7 +25,8 @@ final class Variables {
     private Variables() {}
 
     static Object encode(String name, Object value) {
-        Collection<?> items = value instanceof Collection<?> sequence ? sequence : Collections.singleton(value);
+        Collection<?> items =
+                JsonWriter.boxed(value) instanceof Collection<?> sequence ? sequence : Collections.singleton(value);
         return items.stream().filter(Objects::nonNull).map(item -> item(name, item)).toList();
     }
 

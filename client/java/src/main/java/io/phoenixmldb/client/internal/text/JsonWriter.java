@@ -4,12 +4,14 @@ import com.fasterxml.jackson.core.JsonGenerator;
 import java.io.IOException;
 import java.io.StringWriter;
 import java.io.UncheckedIOException;
+import java.lang.reflect.Array;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.util.Collection;
 import java.util.Map;
+import java.util.stream.IntStream;
 
-/** Writes maps, collections, strings, numbers, booleans and null as JSON. */
+/** Writes maps, collections, arrays of floats, strings, numbers, booleans and null as JSON. */
 public final class JsonWriter {
     /** Stops a collection that contains itself before the stack overflows. */
     private static final int DEPTH_MAX = 500;
@@ -26,6 +28,13 @@ public final class JsonWriter {
     /** Escapes everything except printable ASCII, as a header requires. */
     public static String writeAscii(Object value) {
         return document(value, '~');
+    }
+
+    /** Returns a {@code float[]} or {@code double[]} as a list, and any other value unchanged. */
+    public static Object boxed(Object value) {
+        return value instanceof float[] || value instanceof double[]
+                ? IntStream.range(0, Array.getLength(value)).mapToObj(index -> Array.get(value, index)).toList()
+                : value;
     }
 
     private static String document(Object value, char unescapedMax) {
@@ -50,7 +59,7 @@ public final class JsonWriter {
                 value(out, member.getValue(), depth + 1);
             }
             out.writeEndObject();
-        } else if (value instanceof Collection<?> items) {
+        } else if (boxed(value) instanceof Collection<?> items) {
             out.writeStartArray();
             for (Object item : items) {
                 value(out, item, depth + 1);
