@@ -3,7 +3,7 @@
 from playwright.sync_api import Page, expect
 
 from console.actions import button, items, load, put, results, tab, visit, write
-from harness import Cluster
+from harness import Cluster, wait_until
 
 
 def test_a_vector_index_is_created_and_used(page: Page, cluster: Cluster, container: str) -> None:
@@ -42,6 +42,8 @@ return string($c/@n))[position() le 2]""",
     expect(results(page).locator("tbody tr").first).to_contain_text("the index embedding")
 
     put(page, cluster.url(), container, "short.xml", "<chunk><embedding>1</embedding></chunk>")
+    # The count follows a write with a delay, and the dialog reads it once.
+    wait_until(lambda: '"unspecific":1' in cluster.cli("index", "ls", container, "--json"), "the count")
     visit(page, cluster.url(), "documents", container=container)
     button(page, "Indexes").click()
     expect(page.get_by_role("row", name="embedding as vector(2)")).to_contain_text("1 invalid vector")
