@@ -29,7 +29,7 @@ def titles(page: Page) -> Locator:
 
 
 def search(page: Page, text: str) -> None:
-    page.get_by_role("searchbox").fill(text)
+    page.get_by_label("Search the fables").fill(text)
     page.keyboard.press("Enter")
 
 
@@ -67,6 +67,35 @@ def test_a_visitor_searches_narrows_and_reads_without_javascript(browser: Browse
         titles(page).get_by_role("link").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("The Town Mouse and the Country Mouse")
         expect(page.locator("article mark")).to_have_text(["cheese"])
+
+
+def test_a_hit_in_the_title_ranks_above_hits_in_the_text(page: Page, site: str) -> None:
+    # By its text alone, this fable would be the first.
+    page.goto(f"{site}?q=wolf")
+    expect(titles(page)).to_have_count(5)
+    expect(titles(page).last).to_contain_text("Share")
+
+
+def test_an_unfinished_word_is_completed_without_javascript(browser: Browser, site: str) -> None:
+    with browser.new_context(ignore_https_errors=True, java_script_enabled=False) as context:
+        page = context.new_page()
+        page.goto(site)
+        search(page, "crow chee")
+        page.get_by_role("list", name="Suggestions").get_by_role("link", name="crow cheese").click()
+        expect(titles(page)).to_have_text(["The Fox and the Crow"])
+
+
+def test_suggestions_follow_the_typing_and_their_markup_stays_text(page: Page, site: str) -> None:
+    page.goto(site)
+    markup = '"><img src=fox onerror=alert(1)> '
+    page.get_by_label("Search the fables").fill(markup + "Tort")
+    expect(page.locator("datalist > *")).to_have_text([markup + "tortoise"])
+    page.get_by_label("Search the fables").fill("t")
+    expect(page.locator("datalist > *")).to_have_count(0)
+
+    # This markup has only words of the fable, so its completion has a hit and becomes a link.
+    search(page, "<hare> tort")
+    expect(page.get_by_role("list", name="Suggestions").get_by_role("link")).to_have_text(["<hare> tortoise"])
 
 
 def test_styles_and_images_load_from_static_files_and_a_container(page: Page, site: str) -> None:

@@ -235,6 +235,11 @@ async fn the_full_text_guide_shows_the_real_output_of_its_commands() {
 }
 
 #[tokio::test]
+async fn the_vector_guide_shows_the_real_output_of_its_commands() {
+    follow_with_samples("docs/develop/vector-search.md", 10).await;
+}
+
+#[tokio::test]
 async fn the_data_modeling_guide_shows_the_real_output_of_its_commands() {
     follow_with_samples("docs/develop/data-modeling.md", 28).await;
 }

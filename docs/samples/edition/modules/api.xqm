@@ -16,11 +16,12 @@ declare
   %rest:query-param("page", "{$page}", 1)
   %output:method("json")
 function api:search($search as xs:string, $animal as xs:string, $theme as xs:string, $page as xs:integer) {
-  let $found := fables:search($search) => fables:filter(map { "animal": $animal, "theme": $theme })
+  let $filters := map { "animal": $animal, "theme": $theme }
+  let $total := count(fables:search($search, $filters))
   return map {
-    "total": count($found),
-    "pages": fables:page-count($found),
-    "fables": array { fables:page($found, $page) ! api:summary(.) }
+    "total": $total,
+    "pages": fables:page-count($total),
+    "fables": array { fables:page($search, $filters, $page) ! api:summary(.) }
   }
 };
 
@@ -42,6 +43,15 @@ function api:details($id as xs:string) {
       web:response-header(map {}, map {}, map { "status": 404 }),
       map { "error": "there is no fable " || $id }
     )
+};
+
+declare
+  %rest:GET
+  %rest:path("/api/suggestions")
+  %rest:query-param("q", "{$search}", "")
+  %output:method("json")
+function api:suggestions($search as xs:string) {
+  array { fables:suggestions($search) }
 };
 
 declare %private function api:summary($fable as element(tei:TEI)) as map(*) {

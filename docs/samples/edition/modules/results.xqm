@@ -7,9 +7,8 @@ import module namespace layout = "urn:edition:layout";
 declare namespace tei = "http://www.tei-c.org/ns/1.0";
 
 declare function results:page($search as xs:string, $filters as map(*), $wanted-page as xs:integer) as element(html) {
-  let $hits := fables:search($search)
-  let $found := fables:filter($hits, $filters)
-  let $page-count := fables:page-count($found)
+  let $total := count(fables:search($search, $filters))
+  let $page-count := fables:page-count($total)
   let $page := max((1, min(($wanted-page, $page-count))))
   (: Every link on the page changes one of these parameters, and keeps the others. :)
   let $parameters := map:put($filters, "q", $search)
@@ -18,18 +17,19 @@ declare function results:page($search as xs:string, $filters as map(*), $wanted-
       <h1>Small creatures, <em>long memories</em></h1>
       <p>Old fables of foxes, crows and lions, briefly retold.</p>
       { results:form($search, $filters) }
+      <script type="module" src="{ layout:url('static/suggestions.js') }"/>
     </div>,
     <div class="catalog">
       <nav class="facets" aria-label="Filters">{
-        results:facet("Animals", "animal", fables:facet($hits, $filters, "animal"), $parameters),
-        results:facet("Themes", "theme", fables:facet($hits, $filters, "theme"), $parameters)
+        results:facet("Animals", "animal", fables:facet($search, $filters, "animal"), $parameters),
+        results:facet("Themes", "theme", fables:facet($search, $filters, "theme"), $parameters)
       }</nav>
       <section aria-label="Results">{
-        results:summary(count($found), $parameters),
-        if ($found) then
-          <ol class="cards">{ fables:page($found, $page) ! results:card(., $search) }</ol>
+        results:summary($total, $parameters),
+        if ($total > 0) then
+          <ol class="cards">{ fables:page($search, $filters, $page) ! results:card(., $search) }</ol>
         else
-          <p class="empty">Nothing was found, and it was probably sour anyway. Try fewer words.</p>,
+          results:nothing-found($search),
         if ($page-count > 1) then results:pager($page, $page-count, $parameters) else ()
       }</section>
     </div>
@@ -39,7 +39,8 @@ declare function results:page($search as xs:string, $filters as map(*), $wanted-
 declare %private function results:form($search as xs:string, $filters as map(*)) as element(form) {
   <form role="search" action="{ layout:url('') }">
     <input type="search" name="q" value="{ $search }" maxlength="200" aria-label="Search the fables"
-      placeholder="Try river or hungry"/>
+      placeholder="Try river or hungry" list="suggestions" autocomplete="off"/>
+    <datalist id="suggestions" data-source="{ layout:url('api/suggestions') }"/>
     {
       for $facet in map:keys($filters)
       where $filters($facet)
@@ -47,6 +48,22 @@ declare %private function results:form($search as xs:string, $filters as map(*))
     }
     <button>Search</button>
   </form>
+};
+
+(:~ Links to the completions of the search that have hits, for visitors who stopped in the middle of a word. :)
+declare %private function results:nothing-found($search as xs:string) as element(div) {
+  let $suggestions := fables:suggestions($search)[exists(fables:search(., map { "animal": "", "theme": "" }))]
+  return
+    <div class="empty">
+      <p>Nothing was found, and it was probably sour anyway. Try fewer or other words.</p>
+      {
+        if (exists($suggestions)) then
+          <ul class="keywords" aria-label="Suggestions">{
+            $suggestions ! <li><a href="{ layout:url('', map { 'q': . }) }">{ . }</a></li>
+          }</ul>
+        else ()
+      }
+    </div>
 };
 
 (:~ A link for each term. That of the selected term removes the filter. :)
