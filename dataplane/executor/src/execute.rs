@@ -250,7 +250,11 @@ fn over_candidates(run: &ShardRun<'_>, names: Vec<DocumentName>, joined: &Joined
 }
 
 /// Evaluates the fragment over the trees of documents.
-fn evaluate<'a>(run: &'a ShardRun<'a>, documents: Scanned<'a>, joined: &JoinedContainers) -> Result<Vec<Atomic>> {
+pub(crate) fn evaluate<'a>(
+    run: &'a ShardRun<'a>,
+    documents: Scanned<'a>,
+    joined: &JoinedContainers,
+) -> Result<Vec<Atomic>> {
     let sides = joined.sides(run)?;
     // Each shard has its own sides of a join.
     let short = run.short().filter(|_| sides.containers.is_empty());

@@ -18,7 +18,10 @@ fn invalid(why: impl std::fmt::Display) -> Box<Error> {
 }
 
 fn number_in(text: &str) -> Result<f64> {
-    parse_double(text).ok_or_else(|| invalid(format!("{} is not a number; {FORMS}", quoted(text.trim()))))
+    parse_double(text).ok_or_else(|| match text.trim() {
+        "" => invalid(format!("one of its numbers is empty or null; {FORMS}")),
+        text => invalid(format!("{} is not a number; {FORMS}", quoted(text))),
+    })
 }
 
 fn number_of(item: &Item) -> Result<f64> {
@@ -26,7 +29,9 @@ fn number_of(item: &Item) -> Result<f64> {
         Item::Node(node) if node.tree.child_elements(node.pre).next().is_none() => number_in(node.string_value()),
         Item::Atomic(value) if value.type_of().is_numeric() => value.to_double().ok_or_else(|| invalid(FORMS)),
         Item::Atomic(value) => number_in(&value.to_str()),
-        Item::Node(_) | Item::Function(_) => Err(invalid(format!("it has a nested structure; {FORMS}"))),
+        Item::Node(_) | Item::Function(_) => {
+            Err(invalid("it is nested, like a matrix; pass a single flat list of numbers"))
+        }
     }
 }
 
@@ -50,8 +55,9 @@ fn of_text(text: &str) -> Result<Vec<f32>> {
         true => rounded(list.split(',').map(number_in)),
         false => rounded(list.split_ascii_whitespace().map(number_in)),
     };
-    // Base64 of whole floats is never this short, and has no such characters.
-    if list.len() < 8 || list.len() < text.len() || list.contains(['.', ',', '-']) {
+    // Base64 of whole floats is never this short, and has no such characters. With spaces, many sentences would be valid too.
+    let has_spaces = || list.lines().any(|line| line.trim_ascii().contains(' '));
+    if list.len() < 8 || list.len() < text.len() || list.contains(['.', ',', '-']) || has_spaces() {
         return listed();
     }
     let is_digits = || list.bytes().all(|byte| byte.is_ascii_digit() || byte.is_ascii_whitespace() || byte == b'e');

@@ -43,7 +43,7 @@ return string($c/@n))[position() le 2]""",
 
     put(page, cluster.url(), container, "short.xml", "<chunk><embedding>1</embedding></chunk>")
     # The count follows a write with a delay, and the dialog reads it once.
-    wait_until(lambda: '"unspecific":1' in cluster.cli("index", "ls", container, "--json"), "the count")
+    wait_until(lambda: '"unfit":1' in cluster.cli("index", "ls", container, "--json"), "the count")
     visit(page, cluster.url(), "documents", container=container)
     button(page, "Indexes").click()
     expect(page.get_by_role("row", name="embedding as vector(2)")).to_contain_text("1 invalid vector")

@@ -13,6 +13,7 @@ use phoenixmldb_client::v1::{
     TransactionPutRequest, TypedValue, Variable, WriteId,
 };
 use phoenixmldb_client::{Client, Code};
+use phoenixmldb_cluster_tests::http::request;
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, user};
 use phoenixmldb_cluster_tests::{SMALL_CLUSTER, formed, stored, turn, until};
 use phoenixmldb_local::LocalCluster;
@@ -137,6 +138,7 @@ async fn any_node_serves_any_call() {
     transaction_calls_are_forwarded(&client, &nodes).await;
     one_attempt_commits(&client, &nodes).await;
     forwarded_calls_have_the_rights_of_their_user(&client, &cluster).await;
+    forwarded_updates_have_the_rights_of_their_user(&cluster.endpoints()).await;
 }
 
 async fn reused_write_ids_are_rejected(client: &Client, [first, second, _]: &[Node; 3]) {
@@ -371,4 +373,30 @@ async fn forwarded_calls_have_the_rights_of_their_user(open: &Client, cluster: &
         let foreign = at(node, "anna").resume(transaction.transaction_id());
         assert_eq!(refusal(foreign.get("c", "counter.xml").await).code, Code::TxnNotFound);
     }
+}
+
+async fn forwarded_updates_have_the_rights_of_their_user(nodes: &[String]) {
+    let anna = user(nodes, "anna");
+    anna.create_container("hidden", ContainerOptions::default(), false).await.unwrap();
+    anna.put_document("hidden", "a.xml", "<a/>").await.unwrap();
+    anna.set_role("clerk", ["query:c", "put:c", "query:keyed"].map(String::from).into()).await.unwrap();
+    anna.add_user("carl", None, vec!["clerk".into()]).await.unwrap();
+    let bearer = format!("Bearer {}", anna.create_key("carl", None).await.unwrap().key);
+    let as_carl = |node: &str, line: &str| request(node, line).header("Authorization", &bearer);
+    for node in nodes {
+        until("the node knows the key", || async { as_carl(node, "GET /v1/whoami").send().await.status == 200 }).await;
+    }
+    for (sequence, node) in (1_u64..).zip(nodes) {
+        // The write ID names a home, so two of the nodes forward the update.
+        let update = async |session: u8, addition: &str| {
+            let write_id = format!("{session:032x}.{sequence}.{sequence}.0.0");
+            let post = as_carl(node, "POST /v1/update").header("Phoenixml-Write-Id", &write_id);
+            post.body("application/xquery", format!("({INCREMENT}), {addition}")).send().await
+        };
+        let allowed = update(1, "doc-available('hidden/a.xml')").await;
+        assert_eq!((allowed.status, allowed.body.trim_end()), (200, "false"));
+        let denied = update(2, "put(<a k='1'/>, 'keyed/denied.xml')").await;
+        assert!(denied.status == 403 && denied.body.contains("carl needs put:keyed"), "{denied:?}");
+    }
+    assert_eq!(stored(&anna, "c", "counter.xml").await.unwrap(), "<n>4</n>");
 }

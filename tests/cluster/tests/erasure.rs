@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 const DOCUMENT: &str = "zwtgmlqucavltalsfyxaaoyj";
 const CONTAINER: &str = "gvrcaatgcqibenehslimakke";
 const NAME: &str = "hpqsdnvbwyreoixjtumclkag";
+/// The row of a vector index spells this word.
+const VECTOR: &str = "qjxbnwoehdkrzuymcvtgplsi";
 const KEPT: &str = "fkaflmggflhavoqezwdissyk";
 
 fn files_with(folder: &Path, word: &str) -> Vec<PathBuf> {
@@ -42,9 +44,11 @@ async fn purged_text_leaves_all_files_even_of_a_node_that_was_down() {
     let at = servers.endpoints()[..2].to_vec();
     let run = |args: &[&str]| tokio::task::block_in_place(|| cli(&at, args));
     for (container, word) in [("gone", CONTAINER), ("kept", KEPT), ("people", DOCUMENT)] {
-        create(&servers.client, container, "", &["p as text", "values: p"]).await;
+        create(&servers.client, container, "", &["p as text", "values: p", "@v as vector(25)"]).await;
         let others = (0..20).map(|number| document(number.to_string(), format!("<p>number {number}</p>")));
-        load(&servers.client, container, others.chain([document("a", format!("<p>{word}</p>"))])).await;
+        let vector: String =
+            VECTOR.bytes().filter(|_| word == DOCUMENT).chain([127]).map(|code| format!("{code} ")).collect();
+        load(&servers.client, container, others.chain([document("a", format!("<p v='{vector}'>{word}</p>"))])).await;
     }
     load(&servers.client, "gone", [document(NAME, "<p>number 1</p>")]).await;
     let failed = run(&["index", "create", "gone", "once: p", "--unique"]);
@@ -56,6 +60,7 @@ async fn purged_text_leaves_all_files_even_of_a_node_that_was_down() {
         result.summary.shards.iter().all(|shard| shard.found_by == "columns")
     })
     .await;
+    until("the vector is indexed", || async { !files_with(servers.folder(), VECTOR).is_empty() }).await;
     // A node that stops cleanly writes its table files.
     servers.cluster.nodes[2].stop().unwrap();
     assert!(!files_with(servers.folder(), DOCUMENT).is_empty() && !files_with(servers.folder(), CONTAINER).is_empty());
@@ -69,6 +74,7 @@ async fn purged_text_leaves_all_files_even_of_a_node_that_was_down() {
 
     assert_eq!(files_with(servers.folder(), DOCUMENT), [] as [PathBuf; 0]);
     assert_eq!(files_with(servers.folder(), CONTAINER), [] as [PathBuf; 0]);
+    assert_eq!(files_with(servers.folder(), VECTOR), [] as [PathBuf; 0]);
     assert_eq!(files_with(servers.folder(), NAME), [] as [PathBuf; 0]);
     assert!(!files_with(servers.folder(), KEPT).is_empty());
     let unbounded = files_with(servers.folder(), "  max_log_file_size=0\n  ");

@@ -220,6 +220,11 @@ async fn a_held_upgrade_is_rolled_back_and_finalized_unnoticed() {
         ok(&run(&["status"]))
             .contains(&format!("Upgrade: held at generation {BASELINE_GENERATION}; roll back, or run:"))
     );
+    let any_word = "collection('archive')[ft:contains(., 'a b', map { 'any-word': true() })]";
+    for unknown in [&["index", "create", "archive", "v as vector(2)"][..], &["query", any_word]] {
+        let refusal = String::from_utf8(run(unknown).stderr).unwrap();
+        assert!(refusal.contains("finalize"), "{refusal}");
+    }
     // The previous release has to read what this one writes to the control log and to the indexes.
     drop(ok(&run(&["index", "create", "archive", "a"])));
     serve_rounds().await;

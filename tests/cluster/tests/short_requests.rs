@@ -1,11 +1,12 @@
 //! What a short query costs in changes of threads and in compilations, through each interface.
 
-use crate::shared::{Servers, create, document, load, texts};
+use crate::shared::{Servers, create, document, load, step, texts};
+use phoenixmldb_client::v1::QueryOrder;
 use phoenixmldb_client::{ClientError, TransactionOptions};
 use phoenixmldb_cluster_tests::answers::Query;
 use phoenixmldb_cluster_tests::http::request;
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::turn;
+use phoenixmldb_cluster_tests::{client_without_retries, turn};
 
 const ORDERS: u64 = 200;
 
@@ -88,7 +89,30 @@ async fn short_queries_change_no_thread(nodes: usize) -> Servers {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_short_query_takes_no_job_and_no_task_on_three_nodes() {
     let _turn = turn().await;
-    short_queries_change_no_thread(3).await;
+    let servers = short_queries_change_no_thread(3).await;
+    step(the_coordinator_writes_a_document_of_a_page_without_its_tree(&servers)).await;
+}
+
+async fn the_coordinator_writes_a_document_of_a_page_without_its_tree(servers: &Servers) {
+    const PAIRS: usize = 100_000;
+    // A node takes 23 bytes, so the tree is nine times as large as the text.
+    const TREE_BYTES: u64 = 2 * 23 * PAIRS as u64;
+    let content = format!(r#"<o n="1">{}</o>"#, "<a/>b".repeat(PAIRS));
+    create(&servers.client, "dense", "", &[]).await;
+    servers.client.put_document("dense", "a.xml", content.clone()).await.unwrap();
+    // The leader builds a tree for the sort key.
+    let leader = servers.client.locate("dense", "a.xml").await.unwrap().leader;
+    let follower = servers.cluster.nodes.iter().find(|node| node.name != leader).unwrap();
+    let client = client_without_retries(vec![follower.client.clone()]);
+    let page = "subsequence(for $o in collection('dense')/o order by number($o/@n) return $o, 1, 3)";
+    let mut peaks = Vec::new();
+    for (query, beginning) in [(page.to_owned(), "subsequence"), (format!("reverse({page})"), "reverse")] {
+        assert_eq!(texts(&client, &query).await, [content.as_str()]);
+        let shapes = client.list_query_statistics(QueryOrder::Memory, 100).await.unwrap().shapes;
+        let own = shapes.iter().find(|one| one.shape.starts_with(beginning) && one.shape.contains("'dense'"));
+        peaks.push(own.unwrap().peak_memory_bytes);
+    }
+    assert!(peaks[0] < TREE_BYTES && TREE_BYTES <= peaks[1], "{peaks:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -280,6 +280,11 @@ impl Shards for Sharded {
         Ok(true)
     }
 
+    fn searches_index(&self, request: &ShardRequest) -> bool {
+        let plan = request.fragment.as_ref().and_then(|fragment| FragmentPlan::analyze(&fragment.text(None)).ok());
+        plan.is_some_and(|plan| plan.searched_terms(&request.variables, Moment::DEFAULT).is_some())
+    }
+
     fn size_bytes(&self, collection: &str) -> Option<u64> {
         self.trees.documents(Some(collection)).ok().map(|documents| documents.count() as u64)
     }

@@ -52,3 +52,51 @@ fn scores_that_are_read_by_position_stay_relative_to_their_items() {
         assert_eq!(model.planned_answer(&case).0, expected, "{result}");
     }
 }
+
+#[test]
+fn the_parts_of_a_search_page_fetch_one_page_from_each_container() {
+    const SCORES: &str = "let score $b := ft:contains($a/body, 'red ink', map { 'any-word': true() }) \
+                          let score $t := $a/title contains text 't7' ftor 'u7'";
+    let mut model = articles();
+    for n in 0..40_usize {
+        let text = format!("<article year='1'><title>u{n}</title><body>{}pen</body></article>", "red ".repeat(n % 6));
+        model.apply(&Write { container: "customers", name: format!("{n:02}.xml"), text: Some(text) });
+    }
+    for (query, documents_max) in [
+        ("subsequence(for $a in HITS SCORES order by $b + 3 * $t descending return $a/title, 1, 10)", 10),
+        ("(for $a in HITS SCORES order by $b * (1 + $a/@year) + $t descending return ($b, $t))[position() le 10]", 10),
+        (
+            "subsequence(for $a in HITS SCORES order by $b + $t descending return ft:snippets($a/body, 'red'), 1, 10)",
+            10,
+        ),
+        (
+            "let $hits := HITS return (count($hits), \
+             for $a in $hits group by $year := string($a/@year) order by $year return $year || ' ' || count($a), \
+             subsequence(for $a in $hits SCORES order by $b + 3 * $t descending return $a/title, 1, 10))",
+            10,
+        ),
+        (
+            "subsequence(for $a in (collection('orders'), collection('customers'))/article[body contains text 'red'] \
+             SCORES order by $b + 3 * $t descending, $a/title return $a/title, 1, 10)",
+            22,
+        ),
+        (
+            "let $hits := (collection('orders'), collection('customers'))/article[body contains text 'red'] return \
+             (count($hits), subsequence(for $a in $hits SCORES order by $b + 3 * $t descending return $a/title, 1, 10))",
+            22,
+        ),
+        (
+            "let $hits := if (year-from-date(current-date()) > 0) then HITS else collection('orders')/article return \
+             (count($hits), subsequence(for $a in $hits SCORES order by $b + 3 * $t descending return $a/title, 1, 10))",
+            10,
+        ),
+    ] {
+        let text = query.replace("HITS", "collection('orders')/article[body contains text 'red']");
+        let case = Case::new(text.replace("SCORES", SCORES));
+        let expected = model.answer(&case);
+        assert!(expected.as_ref().is_ok_and(|items| items.len() >= 10), "{query}: {expected:?}");
+        let (found, cost) = model.planned_answer(&case);
+        assert_eq!(found, expected, "{query}");
+        assert!(cost.documents <= documents_max, "{query}: {cost:#?}");
+    }
+}

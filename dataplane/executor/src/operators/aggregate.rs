@@ -11,7 +11,7 @@ use phoenixmldb_xquery::distribute::Runner;
 use std::collections::HashSet;
 
 /// Adds the result for some documents to the partial result of the earlier ones.
-pub(super) fn accumulate(run: &ShardRun<'_>, partial: &mut Vec<Atomic>, results: &Sequence) -> Result<()> {
+pub(crate) fn accumulate(run: &ShardRun<'_>, partial: &mut Vec<Atomic>, results: &Sequence) -> Result<()> {
     let combine = run.fragment.plan.combine.ok_or_else(|| failed("the fragment is not an aggregate"))?;
     partial.extend(results.atomize().map_err(query_error)?);
     if partial.len() > 1 {

@@ -109,7 +109,7 @@ export function showIndexes(container) {
         "div",
         "row tight",
         h("code", "", index.definition),
-        isVectorIndex(index) && !!index.unspecific && badge(plural(index.unspecific, "invalid vector"), "bad"),
+        isVectorIndex(index) && !!index.unfit && badge(plural(index.unfit, "invalid vector"), "bad"),
       ),
       index.outdated && index.state === "complete"
         ? badge("outdated", "warn")

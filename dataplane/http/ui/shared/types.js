@@ -14,7 +14,7 @@
  * @typedef {{name: string, version: string, bytes: number, modifiedMs: number, shard: number,
  *   mediaType?: string, warnings?: Violation[]}} DocumentInfo
  * @typedef {{name: string, definition: string, state: string, failure?: string, automatic?: boolean,
- *   outdated?: boolean, enforced?: boolean, unspecific?: number}} Index
+ *   outdated?: boolean, enforced?: boolean, unfit?: number}} Index
  * @typedef {{kind: string, text: string, document?: string}} Item
  * @typedef {{shard: number, node: string, documents: number, items: number, bytes: number, elapsedUs: number,
  *   foundBy: string}} ShardProfile

@@ -117,6 +117,9 @@ impl IndexRpc {
         if with_counts {
             let counts = coordinator.index_counts(&container, limit).await.map_err(status)?;
             for (index, (unfit, unspecific)) in indexes.iter_mut().zip(counts).filter(|(index, _)| !index.outdated) {
+                // A segment marks an invalid vector like a text that is too long.
+                let is_of_vectors = IndexDefinition::parse(&index.definition).is_ok_and(|it| it.dimensions().is_some());
+                let (unfit, unspecific) = if is_of_vectors { (unspecific, 0) } else { (unfit, unspecific) };
                 // Text beside numbers is what an index without a type is for.
                 index.unfit = Some(if index.definition.contains(" as ") { unfit } else { 0 });
                 index.unspecific = Some(unspecific);

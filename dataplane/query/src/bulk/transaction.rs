@@ -65,7 +65,7 @@ impl BatchDocuments {
             shard: candidate.shard.0,
         };
         let tuples: Vec<RankedTuple> = candidates.iter().map(tuple).collect();
-        let mut in_place = reader.named_documents(container, &Vec::from_iter(&tuples)).await?;
+        let mut in_place = reader.named_documents(None, container, &Vec::from_iter(&tuples)).await?;
         in_place.retain(|(_, document)| document.stored.media_type.is_none());
         let mut moved = Vec::new();
         for Candidate { name, .. } in if container.is_keyed() { candidates } else { &[] } {

@@ -22,6 +22,8 @@ pub(crate) struct OperatorStatistics {
     pub(crate) requests: u64,
     /// Documents, tuples or items that the shards have returned.
     pub(crate) rows: u64,
+    /// Documents of a page that were read after the shards had ranked them.
+    pub(crate) fetched: u64,
     /// Time spent waiting for the shards.
     pub(crate) waited: Duration,
     pub(crate) shards: BTreeMap<ShardId, FragmentSummary>,

@@ -227,7 +227,7 @@ fn describe_estimate(choice: Choice<'_>, plan: Option<&ColumnPlan>) -> Vec<Strin
 }
 
 fn actual(statistics: &OperatorStatistics) -> String {
-    let documents = statistics.shards.values().map(|shard| shard.documents).sum();
+    let documents = statistics.fetched + statistics.shards.values().map(|shard| shard.documents).sum::<u64>();
     let paths = Some(access_paths(statistics.shards.values())).filter(|paths| !paths.is_empty());
     format!(
         "actual: {} in {:.1} ms, {}, {} read{}",

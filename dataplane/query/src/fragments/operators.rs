@@ -257,7 +257,7 @@ impl Shards for ClusterShards {
     fn documents_of(&self, request: &ShardRequest, tuples: &[&RankedTuple]) -> Result<Vec<Node>> {
         let reader = &self.reader;
         let container = self.container_of(request)?;
-        let documents = self.wait(reader.named_documents(&container, tuples))?;
+        let documents = self.wait(reader.named_documents(Some(request.operator), &container, tuples))?;
         reader.has_fetched.store(true, Ordering::Relaxed);
         let mut roots = BTreeMap::new();
         for (shard, document) in documents {
@@ -288,7 +288,7 @@ impl Shards for ClusterShards {
         if reader.is_written(&container, "") || reader.key_in(&container).is_some() {
             return Ok(false);
         }
-        let mut documents = self.wait(reader.named_documents(&container, tuples))?;
+        let mut documents = self.wait(reader.named_documents(Some(request.operator), &container, tuples))?;
         reader.has_fetched.store(true, Ordering::Relaxed);
         let places = BTreeMap::from_iter(tuples.iter().map(|tuple| tuple.document.as_str()).zip(0_usize..));
         documents.sort_by_cached_key(|(_, document)| places.get(document.stored.name.as_str()).copied());

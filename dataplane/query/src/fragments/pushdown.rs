@@ -168,6 +168,7 @@ impl ClusterReader {
     /// The stored documents of some tuples in name order, each with its shard.
     pub(crate) async fn named_documents(
         &self,
+        operator: Option<usize>,
         container: &MapContainer,
         tuples: &[&RankedTuple],
     ) -> Fetched<Vec<(ShardId, SelectedDocument)>> {
@@ -184,6 +185,10 @@ impl ClusterReader {
                 Some(document) => found.push(document),
                 None => drop(missing.entry(shard).or_default().insert(key.name)),
             }
+        }
+        if let Some(operator) = operator {
+            self.statistics.lock().operator(operator).fetched +=
+                missing.values().map(BTreeSet::len).sum::<usize>() as u64;
         }
         found.extend(self.documents_by_shard(container, missing).await?);
         found.sort_by(|(_, one), (_, other)| one.stored.name.cmp(&other.stored.name));

@@ -110,7 +110,9 @@ impl Compiler {
             ast::Clause::Let(binding) => {
                 let value = self.expr(&binding.value)?;
                 let declared_type = self.declared(binding.declared_type.as_ref())?;
-                Clause::Let { slot: self.bind_tuple(&binding.variable, bound)?, declared_type, value }
+                let slot = self.bind_tuple(&binding.variable, bound)?;
+                self.remember_hits(slot, &value);
+                Clause::Let { slot, declared_type, value }
             }
             ast::Clause::Where(condition) => Clause::Where(self.expr(condition)?),
             ast::Clause::Count(name) => Clause::Count(self.bind_tuple(name, bound)?),
@@ -171,6 +173,8 @@ impl Compiler {
         for (index, key) in keys.iter_mut().enumerate() {
             key.shadowed = names[index + 1..].contains(&names[index]);
         }
+        // Grouping changes the values of these variables.
+        bound.iter().for_each(|(_, slot)| drop(self.scopes.hits().remove(slot)));
         let is_key = |slot: usize| keys.iter().any(|key| key.slot == slot);
         let others = bound.iter().map(|(_, slot)| *slot).filter(|slot| !is_key(*slot)).collect();
         Ok(Clause::GroupBy { keys, others })

@@ -3,7 +3,7 @@
 //! Slots are never reused within a function, so that a closure may capture any of them at any time. An inline function
 //! has a frame of its own. A variable of an outer frame is captured into it, through all frames between them.
 
-use super::plan::Slot;
+use super::plan::{Plan, Slot};
 use hashbrown::HashMap;
 use phoenixmldb_xdm::QName;
 
@@ -19,6 +19,8 @@ pub(crate) struct Frame {
     fallible: Vec<Slot>,
     /// For each slot, the [readers](Scopes::reader) that have referred to it.
     readers: HashMap<Slot, Vec<u32>>,
+    /// The values of the `let` variables that hold the hits of a search.
+    hits: HashMap<Slot, Plan>,
     /// Captured variables: slot in the surrounding frame, and slot here.
     pub(crate) captures: Vec<(Slot, Slot)>,
     captured: Vec<(QName, usize, Slot)>,
@@ -65,6 +67,10 @@ impl Scopes {
         let frame = self.top();
         frame.slots.entry(name.clone()).or_default().push(slot);
         frame.variables.push(name);
+    }
+
+    pub(crate) fn hits(&mut self) -> &mut HashMap<Slot, Plan> {
+        &mut self.top().hits
     }
 
     /// Notes that the newest slot may hold a deferred error.

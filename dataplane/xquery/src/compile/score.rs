@@ -8,12 +8,13 @@
 //! ```
 //!
 //! The statistics cover the *population*: the searched expression without its predicates, over all iterations of the
-//! loops in the same FLWOR expression. No later stage has to know about score variables.
+//! loops in the same FLWOR expression. An outer variable with the hits of a search stands for its expression: among the hits alone,
+//! the words would count as common, and all scores would be nearly zero. No later stage has to know about score variables.
 
 use super::expressions::{
-    Mention, bound_slots, each_plan_mut, each_slot, each_slot_of_clause, is_call_of, size, uses_focus,
+    Mention, bound_slots, count_where, each_plan_mut, each_slot, each_slot_of_clause, is_call_of, size, uses_focus,
 };
-use super::plan::{Clause, Op, Plan, Predicate, Slot, Step, StepTest};
+use super::plan::{Clause, Op, Plan, Predicate, SetOp, Slot, Step, StepTest};
 use super::{Compiler, builtins, dependencies};
 use crate::context::{FN_NAMESPACE, FULL_TEXT_NAMESPACE};
 use crate::functions::ranking::{RELEVANCE, STATISTICS, TEXT_WITHOUT};
@@ -96,6 +97,10 @@ fn renumber(plan: &mut Plan, new_slots: &HashMap<Slot, Slot>) {
     });
 }
 
+fn is_filtered_path(plan: &Plan) -> bool {
+    matches!(&plan.op, Op::Path(_, steps) if matches!(steps.last(), Some(Step::Axis { predicates, .. }) if !predicates.is_empty()))
+}
+
 /// The clause that binds a variable, unless grouping has changed its value since.
 fn binding(clauses: &[Clause], wanted: Slot) -> Option<&Clause> {
     let mut ungrouped = clauses.iter().rev().take_while(|clause| !matches!(clause, Clause::GroupBy { .. }));
@@ -135,6 +140,32 @@ fn place_of(statistics: &Plan, clauses: &mut [Clause]) -> usize {
 }
 
 impl Compiler {
+    /// Keeps the value of a `let` variable for the score variables of inner FLWOR expressions, if it selects hits.
+    pub(super) fn remember_hits(&mut self, slot: Slot, value: &Plan) {
+        let hits = self.scopes.hits();
+        let finds_hits = |plan: &Plan| match &plan.op {
+            Op::CallBuiltin(builtin, ..) => {
+                builtin.entry.namespace == FULL_TEXT_NAMESPACE
+                    && matches!(builtin.entry.local, SELECT | SELECT_WITHOUT | "contains")
+            }
+            Op::Local(read) => hits.contains_key(read),
+            _ => false,
+        };
+        let is_selection = matches!(
+            value.op,
+            Op::Path(..) | Op::Filter(..) | Op::Local(_) | Op::If(..) | Op::Sequence(_) | Op::Set(SetOp::Union, _)
+        );
+        if is_selection && count_where(value, &finds_hits) > 0 && !uses_focus(value) {
+            hits.insert(slot, value.clone());
+        }
+    }
+
+    fn hits_of(&mut self, slot: Slot) -> Result<Option<Plan>> {
+        let value = self.scopes.hits().get(&slot).cloned();
+        value.iter().try_for_each(|value| self.charge_copy(value))?;
+        Ok(value)
+    }
+
     /// The score of the variable that the last clause, a `for`, binds.
     pub(super) fn score_of_loop(
         &mut self,
@@ -222,10 +253,16 @@ impl Compiler {
         clauses: &[Clause],
         found: &mut Vec<Site>,
     ) -> Result<()> {
+        let outer;
         let base = match &plan.op {
             Op::Local(slot) => match binding(clauses, *slot) {
                 Some(Clause::Let { value, .. }) => Some(value),
-                _ => None,
+                Some(_) => None,
+                // Its search counts only if the loop has none of its own.
+                None => {
+                    outer = if found.is_empty() && levels.is_some() { self.hits_of(*slot)? } else { None };
+                    outer.as_ref()
+                }
             },
             Op::Filter(base, predicates) => {
                 self.add_sites(predicates, &|| plan.clone(), levels, found)?;
@@ -277,8 +314,22 @@ impl Compiler {
         let op = match &plan.op {
             Op::Local(slot) => match source(clauses, *slot) {
                 Some(source) => return deeper(|| self.population(source, clauses)),
-                None => Op::Local(*slot),
+                None => match self.hits_of(*slot)? {
+                    Some(value) => return deeper(|| self.population(&value, clauses)),
+                    None => Op::Local(*slot),
+                },
             },
+            Op::If(condition, then, otherwise) if innermost_loop(plan, clauses).is_none() => {
+                let mut of = |member: &Plan| deeper(|| self.population(member, clauses)).map(Box::new);
+                Op::If(condition.clone(), of(then)?, of(otherwise)?)
+            }
+            // A union, because several members may select from the same nodes.
+            Op::Sequence(parts) | Op::Set(SetOp::Union, parts)
+                if parts.len() > 1 && parts.iter().all(is_filtered_path) && innermost_loop(plan, clauses).is_none() =>
+            {
+                let parts = parts.iter().map(|part| deeper(|| self.population(part, clauses)));
+                Op::Set(SetOp::Union, parts.collect::<Result<_>>()?)
+            }
             Op::Filter(base, _) => return deeper(|| self.population(base, clauses)),
             Op::SimpleMap(first, each) => {
                 Op::SimpleMap(Box::new(deeper(|| self.population(first, clauses))?), each.clone())

@@ -12,10 +12,12 @@
 
 use super::aggregates::Aggregate;
 use super::distributive::Yields;
+use super::ranking::has_search;
 use super::state::{Planner, Site};
 use super::static_types::is_nodes;
 use crate::compile::expressions::{
-    are_conditions, each_plan_mut, first_operand, flwor, integer, is_pinned, take, uses_focus, uses_position,
+    are_conditions, count_where, each_plan_mut, first_operand, flwor, integer, is_call_of, is_pinned, size, take,
+    uses_focus, uses_position,
 };
 use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot, Step};
 use crate::compile::{Scope, children, children_mut, dependencies, reads};
@@ -75,6 +77,22 @@ impl Planner {
             **inner = deeper(|| self.bind(slot, declared, take(inner), body));
             return value;
         }
+        // Each branch of a conditional search then gets the operators of a single collection.
+        if matches!(value.op, Op::If(..))
+            && has_search(&value)
+            && self.is_movable(slot, &value, &body)
+            && self.afford(size(&body))
+            && let Op::If(_, then, otherwise) = &mut value.op
+        {
+            let binding =
+                Plan::from(Op::Let(slot, declared.clone(), Box::new(take(otherwise)), Box::new(body.clone())));
+            let Op::Let(copy, _, other_value, other_body) = self.renamed(binding).op else {
+                unreachable!("built above")
+            };
+            **otherwise = deeper(|| self.bind(copy, declared.clone(), *other_value, *other_body));
+            **then = deeper(|| self.bind(slot, declared, take(then), body));
+            return value;
+        }
         let declared = declared.filter(|declared| !self.type_of(&value).is_subtype_of(declared));
         let is_substituted = declared.is_none() && self.substitute_collection(slot, &value, &mut body);
         deeper(|| self.normalize(&mut body));
@@ -97,7 +115,20 @@ impl Planner {
         }
         let (count, is_once) = reads(body, slot);
         let may_repeat = || self.is_planned_sequence(value) && dependencies(value).pure;
-        let is_wanted = count > 0 && self.is_whole_collection(value) || count == 1 && (is_once || may_repeat());
+        // The indexes give the total and the page of several collections, but each facet would read all hits again.
+        let groups = |plan: &Plan| {
+            matches!(&plan.op, Op::Flwor(clauses, _) if clauses.iter().any(|clause| matches!(clause, Clause::GroupBy { .. })))
+                || is_call_of(plan, "distinct-values")
+        };
+        let is_searched_union = || {
+            is_once
+                && self.is_union(value)
+                && has_search(value)
+                && dependencies(value).pure
+                && count_where(body, &groups) == 0
+        };
+        let is_wanted = count > 0 && (self.is_whole_collection(value) || is_searched_union())
+            || count == 1 && (is_once || may_repeat());
         is_wanted && self.substitute(body, slot, value)
     }
 

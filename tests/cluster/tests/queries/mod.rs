@@ -4,6 +4,7 @@ mod filtered;
 mod ranking;
 mod results;
 mod shard_keys;
+mod vectors;
 
 use crate::shared::Servers;
 use phoenixmldb_cluster_tests::turn;
@@ -20,4 +21,5 @@ async fn queries_are_complete_and_ask_only_for_what_they_need() {
     servers.step(results::queries_over_all_shards_are_complete_and_ordered(servers)).await;
     servers.step(filtered::the_shards_send_only_the_documents_that_a_query_needs(servers)).await;
     servers.step(ranking::scores_depend_only_on_the_documents_that_a_query_sees(servers)).await;
+    servers.step(vectors::searches_by_meaning_follow_snapshots_renames_and_restores(servers)).await;
 }

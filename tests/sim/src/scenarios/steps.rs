@@ -168,7 +168,7 @@ pub(super) async fn timestamp(world: &World) -> Timestamp {
 }
 
 /// Stores `<a/>` in a document of a shard, and returns its name.
-pub(super) async fn store_on(world: &World, shard: ShardId) -> String {
+pub async fn store_on(world: &World, shard: ShardId) -> String {
     let here = coordinator(world, 1);
     let name = (0..).map(|number| format!("{number}.xml")).find(|name| shard_of(&here, name) == shard).unwrap();
     here.put_document(put(CONTAINER, &name, "<a/>", true), LIMIT).await.unwrap();
@@ -182,7 +182,7 @@ pub(super) async fn text_at(world: &World, name: &str, at: Timestamp) -> Option<
 }
 
 /// Writes through node 5, which has no replica of shard 0, and repeats until the shard has a leader.
-pub(super) async fn write(world: &World, name: &str, content: &str) {
+pub async fn write(world: &World, name: &str, content: &str) {
     let outside = coordinator(world, 5);
     eventually(|| async { outside.put_document(put(CONTAINER, name, content, true), LIMIT).await.ok() }).await;
 }

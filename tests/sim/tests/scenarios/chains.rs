@@ -1,10 +1,12 @@
 //! Writers of a hot document follow each other in the log of its shard, at that shard's leader.
 
 use super::{LIMIT, coordinator, eventually, put, text};
+use axum::extract::Request;
+use axum::response::Response;
 use futures::future::join_all;
 use phoenixmldb_proto::v1::{BeginTransactionRequest, WriteId};
 use phoenixmldb_raft::testing::Weather;
-use phoenixmldb_sim::api::{Api, write_id};
+use phoenixmldb_sim::api::{Api, put_request, write_id};
 use phoenixmldb_sim::history::History;
 use phoenixmldb_sim::world::{CONTAINER, World};
 use phoenixmldb_sim::{ClusterConfig, in_simulated_time};
@@ -50,6 +52,11 @@ async fn by_sixteen(api: &Api, query: &str, group: u128) -> Vec<String> {
         body
     };
     join_all((1..=16).map(update)).await
+}
+
+async fn without_write_id(world: &World, at: usize, uri: &str, query: &str) -> Response {
+    let request = Request::builder().method("POST").uri(uri).header("Content-Type", "application/xquery");
+    world.http(at, request.body(query.to_owned().into()).unwrap()).await.unwrap()
 }
 
 async fn value(world: &World, name: &str) -> String {
@@ -220,5 +227,101 @@ fn documents_are_created_under_a_shard_key_without_holding_the_hot_one() {
         assert!(begun.elapsed() <= 16 * ROUND_TRIP, "{:?}", begun.elapsed());
         let numbers = "string-join(sort((1 to 16) ! xs:integer(doc('keyed/order' || .))), ' ')";
         assert_eq!(api.query(numbers).await.unwrap()[0].text, "0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15");
+    });
+}
+
+#[test]
+fn a_forwarded_update_is_applied_once_whenever_its_leader_falls_silent() {
+    // The request, the entry, its acknowledgments or the answer are under way.
+    for quarters in [1, 3, 5, 7] {
+        with_counter(1, async |world, leader| {
+            let at = (leader + 1) % 3;
+            assert_eq!(without_write_id(world, at, "/v1/update", INCREMENT).await.status(), 200);
+            delay(world);
+            let silence = async {
+                sleep(ROUND_TRIP * quarters / 4).await;
+                world.network.isolate(&[leader as u64 + 1]);
+            };
+            let (response, ()) = tokio::join!(without_write_id(world, at, "/v1/update", INCREMENT), silence);
+            let counter = text(&coordinator(world, at + 1), CONTAINER, "n").await.unwrap();
+            assert_eq!((response.status().as_u16(), counter.as_deref()), (200, Some("<n>2</n>")), "{quarters}");
+        });
+    }
+}
+
+#[test]
+fn the_write_id_of_a_forwarding_node_makes_no_update_skip_a_long_result() {
+    with_counter(1, async |world, leader| {
+        let query = format!("({INCREMENT}), string-join((1 to 7000) ! '0123456789')");
+        for (at, expected) in [(leader, "<n>1</n>"), ((leader + 1) % 3, "<n>2</n>")] {
+            let response = without_write_id(world, at, "/v1/update?replayable=true", &query).await;
+            let is_omitted = response.headers().contains_key("Phoenixml-Result-Omitted");
+            let counter = value(world, "n").await;
+            assert_eq!((response.status().as_u16(), is_omitted, counter.as_str()), (200, false, expected));
+        }
+    });
+}
+
+#[test]
+fn a_replay_brings_back_no_document_that_was_moved_or_deleted() {
+    with_counter(3, async |world, _| {
+        let here = coordinator(world, 1);
+        let content = |key: u32, value: u32| format!(r#"<d key="k{key}">{value}</d>"#);
+        let store = async |key: u32, value: u32| {
+            here.put_document(put("keyed", "hot", &content(key, value), true), LIMIT).await.unwrap().shard
+        };
+        let home = store(0, 0).await;
+        let mut other_key = 1;
+        while store(other_key, 0).await == home {
+            other_key += 1;
+        }
+        let api = Api::new(world, leader_at(world, GroupId::shard(home))).within(LIMIT);
+        for (new_key, failure, expected) in [
+            (Some(0), None, Some(content(0, 11))),
+            (Some(other_key), Some(Code::TxnConflict), Some(content(other_key, 10))),
+            (None, Some(Code::TxnConflict), None),
+        ] {
+            store(0, 0).await;
+            let begun = api.begin(BeginTransactionRequest { will_retry: true, ..Default::default() }).await.unwrap();
+            let txn = begun.transaction.unwrap().transaction_id;
+            let increment = "let $d := doc('keyed/hot')/d return replace value of node $d with $d + 1";
+            api.query_in(&txn, increment).await.unwrap();
+            if let Some(key) = new_key {
+                store(key, 10).await;
+            } else {
+                api.delete("keyed", "hot", None).await.unwrap();
+            }
+            assert_eq!(api.commit(&txn).await.err().map(|error| error.code), failure, "{new_key:?}");
+            // Unlike a read by name, a scan would also find a copy without a directory entry.
+            let found = api.query("collection('keyed')/d").await.unwrap();
+            assert_eq!(Vec::from_iter(found.into_iter().map(|item| item.text)), Vec::from_iter(expected));
+        }
+    });
+}
+
+/// Each version shares most blocks with its predecessor, which a replay reads later than its own start.
+#[test]
+fn contended_updates_of_a_long_article_keep_all_changes_and_its_history() {
+    with_counter(1, async |world, leader| {
+        let article = |is_changed: bool| {
+            let paragraph = |number: u32| match is_changed && number.is_multiple_of(125) {
+                true => "<p>changed</p>".to_owned(),
+                false => format!("<p>{number:0150}</p>"),
+            };
+            format!(r#"<a xmlns="urn:a">{}</a>"#, String::from_iter((1..=1_000).map(paragraph)))
+        };
+        let api = Api::new(world, leader).within(4 * LIMIT);
+        let first = api.put(put_request(CONTAINER, "article", &article(false))).await.unwrap().version;
+        delay(world);
+        let change = async |client: u128| {
+            let paragraph = format!("doc('sim/article')/*/Q{{urn:a}}p[{}]", 125 * client);
+            let query = format!("replace value of node {paragraph} with 'changed'");
+            let (status, body) = api.update(&query, client, 1).await.unwrap();
+            assert_eq!(status, 200, "{body}");
+        };
+        join_all((1..=8).map(change)).await;
+        for (at, is_changed) in [(None, true), (Some(first), false)] {
+            assert_eq!(api.get(CONTAINER, "article", at).await.unwrap().unwrap().text, article(is_changed));
+        }
     });
 }

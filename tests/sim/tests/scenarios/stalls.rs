@@ -2,7 +2,7 @@
 
 use crate::operated::{Cluster, node, nodes, operate};
 use crate::queries::{query, request};
-use crate::{LIMIT, coordinator, eventually, put};
+use crate::{LIMIT, coordinator, eventually, leader, put, store_on, write};
 use phoenixmldb_coordinator::ReadConsistency;
 use phoenixmldb_proto::admin::ClusterSnapshot;
 use phoenixmldb_raft::testing::set_apply_delay;
@@ -141,23 +141,23 @@ fn no_read_waits_for_a_node_whose_disk_is_known_to_hang() {
 #[test]
 fn a_new_replica_that_lags_leaves_stale_reads_to_the_voters() {
     super::with_cluster(|world| async move {
-        let outside = coordinator(&world, 5);
-        let name = (0..).map(|n: u32| n.to_string()).find(|name| super::shard_of(&outside, name).0 == 0).unwrap();
-        let write = async |content| {
-            eventually(|| async { outside.put_document(put(CONTAINER, &name, content, true), LIMIT).await.ok() }).await;
-            sleep(Duration::from_secs(3)).await;
+        leader(&world, ShardId(0)).await;
+        let name = store_on(&world, ShardId(0)).await;
+        sleep(3 * SECOND).await;
+        let replace = async |content| {
+            write(&world, &name, content).await;
+            sleep(3 * SECOND).await;
         };
         let group = GroupId::shard(ShardId(0));
-        write("<a/>").await;
         world.move_replicas(group, world.nodes[..4].iter().map(|node| node.replica()).collect(), &mut || 0);
         let learner = eventually(|| async { world.running(3).unwrap().groups.get(group) }).await;
         // Without a control plane, nobody repeats this call, which would promote it.
         let voters = [0, 1, 3].map(|at| world.nodes[at].peer());
         assert!(!world.leader_of(group).unwrap().change_members(&voters).await.unwrap());
-        write("<b/>").await;
+        replace("<b/>").await;
         assert!(learner.applied() > 0);
         set_apply_delay(&learner, Duration::from_secs(60));
-        write("<c/>").await;
+        replace("<c/>").await;
         let here = coordinator(&world, 4);
         let found = here.get_document(CONTAINER, &name, ReadConsistency::Stale, None, true, LIMIT).await.unwrap();
         assert_eq!(found.document.unwrap().1.unwrap().to_xml().unwrap(), "<c/>");

@@ -21,6 +21,7 @@ const INDEX_LOOKUP: &str = "index lookup";
 const INDEX_ORDER: &str = "index order";
 const METADATA_INDEX: &str = "metadata index";
 const TEXT_INDEX: &str = "text index";
+const VECTOR_INDEX: &str = "vector index";
 const AUTOMATIC_INDEX: &str = "automatic index";
 
 /// Chooses the shards, which then take one of the other paths.
@@ -32,7 +33,8 @@ pub(super) struct AccessPaths(BTreeMap<&'static str, u64>);
 
 impl Default for AccessPaths {
     fn default() -> Self {
-        let indexed = [INDEX_LOOKUP, INDEX_ORDER, METADATA_INDEX, TEXT_INDEX, AUTOMATIC_INDEX, GLOBAL_INDEX];
+        let indexed =
+            [INDEX_LOOKUP, INDEX_ORDER, METADATA_INDEX, TEXT_INDEX, VECTOR_INDEX, AUTOMATIC_INDEX, GLOBAL_INDEX];
         Self(DESCRIBED.iter().chain(&indexed).map(|path| (*path, 0)).collect())
     }
 }
@@ -53,10 +55,12 @@ impl AccessPaths {
 
 fn classify(query: &str, found_by: &str) -> &'static str {
     match found_by.strip_prefix("the index ") {
+        // Columns may have evaluated the filter, and are then named first.
+        _ if found_by.contains("the index vector-") => VECTOR_INDEX,
+        Some(name) if name.starts_with("text-note") => TEXT_INDEX,
         // Without a predicate, there is nothing to look up.
         Some(_) if !query.contains('[') => INDEX_ORDER,
         Some(name) if name.starts_with("value-review") => METADATA_INDEX,
-        Some(name) if name.starts_with("text-note") => TEXT_INDEX,
         Some(name) if name.starts_with("value-") || name.starts_with("text-") => INDEX_LOOKUP,
         Some(_) => AUTOMATIC_INDEX,
         None => {

@@ -15,7 +15,7 @@ const REPEATED_QUERIES_MAX: usize = 20;
 #[derive(Debug, Default)]
 pub(super) struct Checks {
     pub(super) comparisons: Comparisons,
-    pub(super) paths: AccessPaths,
+    paths: AccessPaths,
 }
 
 impl Checks {
@@ -48,10 +48,20 @@ impl Checks {
         }
     }
 
+    /// The access paths that no query has taken. A single rule is not expected to take them all.
+    pub(super) fn missed_paths(&self) -> Vec<&'static str> {
+        if chosen_rule().is_some() { Vec::new() } else { self.paths.never_taken() }
+    }
+
     fn compare(&mut self, when: &str, query: &Query, expected: &Answer, reply: &Reply) {
         self.paths.record(&query.text, reply);
         self.comparisons.with_model(when, query, expected, reply);
     }
+}
+
+/// The rule of the grammar that replaces `query`, to concentrate a run on one feature.
+fn chosen_rule() -> Option<String> {
+    std::env::var("PHOENIXMLDB_MODEL_RULE").ok()
 }
 
 fn queries_per_step() -> usize {
@@ -71,7 +81,7 @@ fn next_query(container: &mut Container) -> String {
     if let Some(query) = recent.choose(random).filter(|_| random.random_bool(0.3)) {
         return query.clone();
     }
-    let query = container.query("«query»");
+    let query = container.query(&format!("«{}»", chosen_rule().as_deref().unwrap_or("query")));
     container.queries.push(query.clone());
     query
 }

@@ -7,6 +7,8 @@
 //! | an operation on history or on a whole container | `lifecycle.rs` |
 //! | a kind of container or step | this file |
 //! | an access path | `access_paths.rs`, and pass its thresholds through the executor's `scaled` |
+//!
+//! `PHOENIXMLDB_MODEL_RULE=retrieval` takes all queries from that rule of the grammar.
 
 mod access_paths;
 mod checks;
@@ -178,14 +180,14 @@ async fn every_access_path_gives_the_answers_of_a_plain_model() {
     let mut checks = Checks::default();
     let wanted = drill_size(1, 12_000);
     while checks.comparisons.total < wanted
-        || (checks.comparisons.total < COVERAGE_COMPARISONS_MAX && !checks.paths.never_taken().is_empty())
+        || (checks.comparisons.total < COVERAGE_COMPARISONS_MAX && !checks.missed_paths().is_empty())
     {
         Box::pin(run(seed, &mut checks)).await;
         println!("to repeat this history: PHOENIXMLDB_SEED={seed}\n{checks:?}");
         checks.comparisons.assert_agreement();
         seed = seed.wrapping_add(1);
     }
-    let missed = checks.paths.never_taken();
+    let missed = checks.missed_paths();
     assert!(missed.is_empty(), "no query took these access paths: {missed:?}");
     let comparisons = checks.comparisons;
     assert!(comparisons.errors + comparisons.empty < comparisons.total / 3, "too many queries fail or return nothing");

@@ -4,7 +4,7 @@ use super::partners;
 use phoenixmldb_cluster_tests::answers::Answer;
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::json::parse_json_into;
-use phoenixmldb_xdm::{Facts, Item, Node, ParseOptions, Sequence, TreeBuilder, error, parse_into, parse_xml};
+use phoenixmldb_xdm::{Facts, Item, Node, ParseOptions, Sequence, TreeBuilder, error, parse_into};
 use phoenixmldb_xquery::{DynamicContext, Options, Query, Resolver};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -56,8 +56,12 @@ impl Document {
 }
 
 static PARTNERS: LazyLock<Vec<Node>> = LazyLock::new(|| {
-    let parse =
-        |(_, text): (String, String)| Node::root_of(&parse_xml(text.as_bytes(), &ParseOptions::default()).unwrap());
+    let parse = |(name, text): (String, String)| {
+        let facts = Facts { name: name.as_str().into(), ..Facts::default() };
+        let mut builder = TreeBuilder::new(None).with_facts(Arc::new(facts));
+        parse_into(text.as_bytes(), &ParseOptions::default(), &mut builder).unwrap();
+        Node::root_of(&builder.finish())
+    };
     partners::documents().map(parse).collect()
 });
 
