@@ -265,7 +265,7 @@ fn the_hits_of_a_text_index_are_filtered_and_grouped_unread() {
 }
 
 #[test]
-fn the_fragments_of_one_snapshot_search_a_text_index_once() {
+fn fragments_search_a_segment_of_a_text_index_once() {
     let text = |n: usize| format!("<o s='{}'><p>needle{} <b>x</b></p></o>", n % 5, n % 2);
     let replica = Replica::with_indexes(&["p as text"], true).with_documents(ORDERS, text).with_columns();
     // The choice of an access path cannot use the index for this, so only the search itself reads it.
@@ -277,7 +277,9 @@ fn the_fragments_of_one_snapshot_search_a_text_index_once() {
     replica.kv.write(damage).unwrap();
     let facet = asking(&groups(hits, "$o/@s", "count($o)"));
     assert_eq!(cost(&replica, &facet), by_index);
-    assert_ne!(replica.answer(&facet, replica.now + 1).summary.found_by, by_index.0, "the index is unreadable");
+    assert_eq!(replica.answer(&facet, replica.now + 1).summary.found_by, by_index.0);
+    let other = "count($D/o[p[1] contains text 'needle0 x' or not(p contains text 'needle0 y')])";
+    assert_ne!(replica.ask(other).summary.found_by, by_index.0, "the index is unreadable");
 }
 
 #[test]

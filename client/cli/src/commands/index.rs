@@ -33,7 +33,6 @@ pub(crate) enum Index {
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster index create orders total
-  phoenixmldb-cluster index create orders 'prices: total, @price'
   phoenixmldb-cluster index create orders 'recent: (customer, date as dateTime)'
   phoenixmldb-cluster index create chunks 'embedding as vector(384)'
   phoenixmldb-cluster index create users /map/email --unique")]
