@@ -393,3 +393,7 @@ pub const SMALL_DOCUMENT_BYTES: u64 = 2 << 10;
 /// Hits of a search that a shard reads although columns could evaluate them, in small documents: scoring one takes as long as
 /// opening the columns.
 pub const SEARCHED_DOCUMENTS_MIN: usize = 2;
+
+/// Documents of an index's segment for each that it shares with a segment of the columns, up to which a table maps between them.
+/// The table then takes at most four times the memory of the list.
+pub const UNSHARED_PER_PAIR_MAX: usize = 8;

@@ -72,7 +72,7 @@ impl SharedRegions {
     }
 }
 
-/// The length of the prefixes in a family that has regions.
+/// The least length of the prefixes in a family that has regions.
 const fn prefix_bytes(cf: Cf) -> Option<usize> {
     match cf {
         // The shard.
@@ -89,6 +89,10 @@ const fn prefix_bytes(cf: Cf) -> Option<usize> {
 fn prefix(cf: Cf, key: &[u8]) -> Option<&[u8]> {
     let prefix = key.get(..prefix_bytes(cf)?)?;
     let is_resident = match (cf, prefix) {
+        // The keys of the columns have their kind one byte later.
+        (Cf::Index, [.., 0, 0, 0, 0, segments::COLUMNS]) => {
+            return key.get(..=prefix.len()).filter(|longer| longer.ends_with(&[segments::MANIFEST]));
+        }
         (Cf::Index, [.., 0, 0, 0, 0, _]) => false,
         (Cf::Index, [.., kind]) => posting::is_exceptional_kind(*kind) || *kind == segments::MANIFEST,
         _ => true,
@@ -435,7 +439,7 @@ impl Snapshot for Latest<'_> {
 mod tests {
     use super::*;
     use crate::{MemoryKv, keyspace};
-    use phoenixmldb_types::ShardId;
+    use phoenixmldb_types::{ContainerId, ShardId};
     use proptest::prelude::*;
 
     #[derive(Default)]
@@ -469,9 +473,11 @@ mod tests {
     /// Whole keys, and the beginnings that ranges have.
     fn key() -> impl Strategy<Value = Vec<u8>> {
         let shard = prop::sample::select(vec![1, 1, 1, 2, 255, 256, u32::MAX]);
-        let length = prop::sample::select(vec![21, 21, 21, 20, 17, 4]);
-        (shard, 0u8..3, 0u8..6, length).prop_map(|(shard, middle, last, length)| {
-            [&shard.to_be_bytes()[..], &[middle; 16], &[last]].concat()[..length].to_vec()
+        let length = prop::sample::select(vec![21, 21, 21, 20, 18, 17, 4]);
+        (shard, 0u8..4, 0u8..6, length).prop_map(|(shard, middle, last, length)| {
+            let columns = [&[0; 12][..], &[segments::COLUMNS, segments::MANIFEST - last % 2, 0, 0]].concat();
+            let middle = if middle < 3 { vec![middle; 16] } else { columns };
+            [&shard.to_be_bytes()[..], &middle, &[last]].concat()[..length].to_vec()
         })
     }
 
@@ -510,6 +516,16 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn the_manifest_of_the_columns_is_read_from_the_database_once() {
+        let (engine, keys) = (Engine::default(), segments::IndexKeys::of_columns(ShardId(1), ContainerId(1)));
+        for _ in 0..3 {
+            segments::manifest::Manifest::get(&*engine.snapshot(), &keys).unwrap();
+        }
+        let ReadCounts { point_reads, iterators, .. } = engine.resident.counts();
+        assert_eq!(point_reads + iterators, 1);
     }
 
     fn locks(numbers: Range<u32>, are_held: bool) -> Batch {

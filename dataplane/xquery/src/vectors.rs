@@ -7,9 +7,11 @@
 //! Indexes read documents with the same function as queries, so both accept and reject the same values.
 
 use crate::limits::VECTOR_DIMENSIONS_MAX;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use phoenixmldb_xdm::atomic::parse_double;
 use phoenixmldb_xdm::error::{Error, Result, fail, quoted};
-use phoenixmldb_xdm::{Atomic, AtomicType, Function, Item, Node, NodeKind, Sequence};
+use phoenixmldb_xdm::{Atomic, Function, Item, Node, NodeKind, Sequence};
 
 const FORMS: &str = "expected an array of numbers, a list of numbers, or Base64 of little-endian 32-bit floats";
 
@@ -55,15 +57,15 @@ fn of_text(text: &str) -> Result<Vec<f32>> {
         true => rounded(list.split(',').map(number_in)),
         false => rounded(list.split_ascii_whitespace().map(number_in)),
     };
-    // Base64 of whole floats is never this short, and has no such characters. With spaces, many sentences would be valid too.
-    let has_spaces = || list.lines().any(|line| line.trim_ascii().contains(' '));
-    if list.len() < 8 || list.len() < text.len() || list.contains(['.', ',', '-']) || has_spaces() {
-        return listed();
-    }
-    let is_digits = || list.bytes().all(|byte| byte.is_ascii_digit() || byte.is_ascii_whitespace() || byte == b'e');
-    match Atomic::Untyped(text.into()).cast_as(AtomicType::Base64Binary, &|_| None) {
-        Ok(Atomic::Base64Binary(bytes)) if !is_digits() => of_bytes(&bytes).or_else(|error| listed().or(Err(error))),
-        _ => listed(),
+    // Base64 of whole floats is never this short. It may have line breaks, but no other spaces, with which many sentences are valid.
+    let decoded = || {
+        let unbroken = || BASE64_STANDARD.decode(String::from_iter(text.lines().map(str::trim_ascii)));
+        BASE64_STANDARD.decode(text).or_else(|_| unbroken()).ok()
+    };
+    let is_digits = || text.bytes().all(|byte| byte.is_ascii_digit() || byte.is_ascii_whitespace() || byte == b'e');
+    match (text.len() >= 8 && !text.contains('.') && !is_digits()).then(decoded).flatten() {
+        Some(bytes) => of_bytes(&bytes).or_else(|error| listed().or(Err(error))),
+        None => listed(),
     }
 }
 

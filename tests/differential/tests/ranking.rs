@@ -86,13 +86,26 @@ fn the_parts_of_a_search_page_fetch_one_page_from_each_container() {
             22,
         ),
         (
+            "let $hits := (collection('orders'), collection('customers'))/article[body contains text 'red'] return \
+             (for $a in $hits group by $year := string($a/@year) COLLATED order by $year return $year || ' ' || count($a), \
+             for $a in $hits where $a/@year = 1 group by $k := string-length($a/title) COLLATED \
+             order by $k return ($k, max($a/@year), min($a/title/string())), \
+             count(distinct-values($hits/@year)), \
+             subsequence(for $a in $hits SCORES order by $b + 3 * $t descending return $a/title, 1, 10))",
+            22,
+        ),
+        (
             "let $hits := if (year-from-date(current-date()) > 0) then HITS else collection('orders')/article return \
              (count($hits), subsequence(for $a in $hits SCORES order by $b + 3 * $t descending return $a/title, 1, 10))",
             10,
         ),
     ] {
         let text = query.replace("HITS", "collection('orders')/article[body contains text 'red']");
-        let case = Case::new(text.replace("SCORES", SCORES));
+        let text = text.replace("SCORES", SCORES);
+        // These shards spill many groups that have no collation, and a union then reads its hits.
+        let spilled = Case::new(text.replace("COLLATED", ""));
+        assert_eq!(model.planned_answer(&spilled).0, model.answer(&spilled), "{query}");
+        let case = Case::new(text.replace("COLLATED", "collation 'http://www.w3.org/2013/collation/UCA'"));
         let expected = model.answer(&case);
         assert!(expected.as_ref().is_ok_and(|items| items.len() >= 10), "{query}: {expected:?}");
         let (found, cost) = model.planned_answer(&case);

@@ -144,6 +144,8 @@ impl<'b, 's> Machine<'b, 's> {
         match input {
             Expression::String(input) => self.string(input).map(Some),
             Expression::Number(input) => self.number(input).map(|number| Some(Cell::Double(number.to_bits()))),
+            Expression::Integer(number) => Some(Some(Cell::Integer(*number))),
+            Expression::Arithmetic(op, left, right) => self.calculate(*op, left, right),
             _ => self.reduce(input, |items| (items.len() <= 1).then(|| items.first().copied())),
         }
     }
@@ -453,8 +455,19 @@ impl<'b, 's> Machine<'b, 's> {
         }
     }
 
+    /// The score of a variable with one node, or none if that does not match. `None`: it is anything else, or no index knows.
+    #[inline]
+    fn indexed_score(&mut self, items: &Expression, search: usize) -> Option<Option<f64>> {
+        let Expression::Variable(variable) = items else { return None };
+        let [Cell::Node(node)] = self.stack[self.variables[*variable].clone()] else { return None };
+        Some(self.searches.find(search, node)?.map(|(found, _)| found.score))
+    }
+
     #[inline(never)]
     fn search(&mut self, items: &Expression, search: usize, test: usize) -> Option<bool> {
+        if let Some(found) = self.indexed_score(items, search) {
+            return Some(found.is_some());
+        }
         let start = self.stack.len();
         self.push_unordered(items)?;
         // An invalid search fails even if there is nothing to search.
@@ -475,6 +488,9 @@ impl<'b, 's> Machine<'b, 's> {
     /// The score of the best item.
     #[inline(never)]
     fn score(&mut self, items: &Expression, search: usize, test: usize) -> Option<f64> {
+        if let Some(found) = self.indexed_score(items, search) {
+            return Some(found.unwrap_or(0.0));
+        }
         let start = self.stack.len();
         self.push_unordered(items)?;
         if self.stack.len() == start {
@@ -519,8 +535,22 @@ impl<'b, 's> Machine<'b, 's> {
         let Some((left, right)) = self.optional_value(left)?.zip(self.optional_value(right)?) else {
             return Some(None);
         };
+        // Weights and scores need none of the engine's checks.
+        let number = |cell: Cell| match cell {
+            Cell::Double(bits) => Some(f64::from_bits(bits)),
+            Cell::Integer(number) => Some(number as f64),
+            _ => None,
+        };
+        let quick = number(left).zip(number(right)).and_then(|(left, right)| match op {
+            arithmetic::Op::Add => Some(left + right),
+            arithmetic::Op::Multiply => Some(left * right),
+            _ => None,
+        });
         // No operator for a double depends on the time zone.
         let has_double = matches!((left, right), (Cell::Double(_), _) | (_, Cell::Double(_)));
+        if let Some(result) = quick.filter(|_| has_double) {
+            return Some(Some(Cell::Double(result.to_bits())));
+        }
         let result = arithmetic::apply(op, &self.cells.value(left)?, &self.cells.value(right)?, 0)
             .ok()
             .filter(|_| has_double)?;

@@ -4,7 +4,6 @@ use super::cells::{Address, Cell};
 use crate::paths::ROOT;
 use crate::segment::Segment;
 use fixedbitset::FixedBitSet;
-use hashbrown::HashMap;
 use phoenixmldb_xdm::{Atomic, QName};
 use phoenixmldb_xquery::fulltext::ranking::Statistics;
 use std::ops::Range;
@@ -49,7 +48,7 @@ pub trait DocumentSource {
 
 struct MatchingRows {
     matches: TextMatches,
-    /// For each row up to the last match, one more than its place among the matches, or zero.
+    /// For each row, at least up to the last match, one more than its place among the matches, or zero.
     places: Vec<u32>,
     unknown: FixedBitSet,
 }
@@ -57,19 +56,31 @@ struct MatchingRows {
 pub(super) struct Searches<'s> {
     segment: &'s Segment<'s>,
     pub(super) source: &'s dyn DocumentSource,
-    known: HashMap<(usize, u32), Option<MatchingRows>>,
+    /// By search, and then by path.
+    known: Vec<Vec<Option<Box<Option<MatchingRows>>>>>,
 }
 
 impl<'s> Searches<'s> {
     pub(super) fn new(segment: &'s Segment<'s>, source: &'s dyn DocumentSource) -> Self {
-        Self { segment, source, known: HashMap::new() }
+        Self { segment, source, known: Vec::new() }
+    }
+
+    #[cold]
+    fn learn(&mut self, search: usize, path: u32) {
+        self.known.resize_with(self.known.len().max(search + 1), Vec::new);
+        let paths = &mut self.known[search];
+        paths.resize_with(paths.len().max(path as usize + 1), || None);
+        paths[path as usize] = Some(Box::new(matching_rows(self.segment, self.source, search, path)));
     }
 
     /// The match of a node with its phrases, or none. `None`: no index knows.
+    #[inline]
     pub(super) fn find(&mut self, search: usize, node: Address) -> Option<Option<(&TextMatch, &[u32])>> {
-        let find = || matching_rows(self.segment, self.source, search, node.path());
-        let MatchingRows { matches, places, unknown } =
-            self.known.entry((search, node.path())).or_insert_with(find).as_ref()?;
+        let path = node.path() as usize;
+        if !matches!(self.known.get(search).and_then(|paths| paths.get(path)), Some(Some(_))) {
+            self.learn(search, node.path());
+        }
+        let MatchingRows { matches, places, unknown } = self.known[search][path].as_deref()?.as_ref()?;
         let found =
             places.get(node.index() as usize).and_then(|place| matches.found.get(place.checked_sub(1)? as usize));
         let found =
@@ -120,10 +131,12 @@ fn matching_rows(segment: &Segment<'_>, source: &dyn DocumentSource, search: usi
         unknown.extend((0..segment.path(twin).rows).map(|row| route.up(row)));
     }
     let route = segment.route(ROOT, path)?;
-    let mut places = Vec::new();
+    let mut places = vec![0; if matches.found.is_empty() { 0 } else { segment.documents() }];
     for (place, found) in (1..).zip(&matches.found) {
         let Some(row) = route.down(found.document).nth(found.ordinal as usize) else { continue };
-        places.resize(places.len().max(row as usize + 1), 0);
+        if row as usize >= places.len() {
+            places.resize(row as usize + 1, 0);
+        }
         places[row as usize] = place;
     }
     Some(MatchingRows {

@@ -1,5 +1,6 @@
 //! Simplifies a plan for one segment. Where every document has exactly one node of a path, the row of that node is the number
-//! of the document, so neither the steps that lead to it nor the loops over it have to run.
+//! of the document, so neither the steps that lead to it nor the loops over it have to run. Its predicates become conditions around
+//! whatever follows them.
 
 use super::steps::Steps;
 use crate::paths::ROOT;
@@ -48,6 +49,40 @@ impl Specializer<'_, '_> {
         }
     }
 
+    /// Like [`Self::singleton`], but the node may have predicates, which are removed and returned from the first to the last.
+    fn filtered_singleton(&mut self, expression: &mut Expression) -> Option<(u32, Vec<Expression>)> {
+        if let Some(path) = self.singleton(expression) {
+            return Some((path, Vec::new()));
+        }
+        let mut inner = &*expression;
+        while let Expression::If(_, then, otherwise) = inner
+            && matches!(&**otherwise, Expression::Sequence(none) if none.is_empty())
+        {
+            inner = then;
+        }
+        let Expression::Variable(variable) = inner else { return None };
+        let path = self.singletons[variable.checked_sub(self.bindings.len())?];
+        let mut conditions = Vec::new();
+        while let Expression::If(condition, then, _) = take(expression) {
+            conditions.push(*condition);
+            *expression = *then;
+        }
+        Some((path, conditions))
+    }
+
+    /// Makes an expression that has been rewritten, or that yields the only node of `path`, depend on conditions.
+    fn guard(&mut self, expression: &mut Expression, path: Option<u32>, conditions: Vec<Expression>) -> Option<u32> {
+        if conditions.is_empty() {
+            return path;
+        }
+        let then = path.map_or_else(|| take(expression), |path| self.node(path));
+        let only_if = |then: Expression, condition: Expression| {
+            Expression::If(condition.into(), then.into(), Expression::Sequence(Vec::new()).into())
+        };
+        *expression = conditions.into_iter().rfold(then, only_if);
+        None
+    }
+
     /// The path whose only node an expression yields, which the caller has to substitute. Otherwise rewrites the expression.
     fn singleton(&mut self, expression: &mut Expression) -> Option<u32> {
         match expression {
@@ -58,14 +93,16 @@ impl Specializer<'_, '_> {
             | Expression::Boolean(_) => {}
             Expression::Variable(variable) => return self.bindings[*variable],
             Expression::Ordered(input) | Expression::Last(input) | Expression::Nth(input, 0) => {
-                return self.singleton(input);
+                let (path, conditions) = self.filtered_singleton(input)?;
+                return self.guard(expression, Some(path), conditions);
             }
             Expression::Step(input, step) => {
-                let from = self.singleton(input)?;
-                match self.steps.one_to_one(*step, from) {
-                    None => **input = self.node(from),
-                    target => return target,
+                let (from, conditions) = self.filtered_singleton(input)?;
+                let target = self.steps.one_to_one(*step, from);
+                if target.is_none() {
+                    **input = self.node(from);
                 }
+                return self.guard(expression, target, conditions);
             }
             Expression::Checked(input, occurrence, test) => {
                 let path = self.singleton(input)?;
@@ -76,7 +113,7 @@ impl Specializer<'_, '_> {
                 **input = self.node(path);
             }
             Expression::Count(input) => *expression = self.singleton(input).map(|_| Expression::Integer(1))?,
-            Expression::Map(input, variable, body) | Expression::Let(input, variable, body) => {
+            Expression::Let(input, variable, body) => {
                 self.bindings[*variable] = self.singleton(input);
                 if self.bindings[*variable].is_some() {
                     *expression = take(body);
@@ -84,13 +121,23 @@ impl Specializer<'_, '_> {
                 }
                 self.rewrite(body);
             }
+            Expression::Map(input, variable, body) => {
+                let found = self.filtered_singleton(input);
+                self.bindings[*variable] = found.as_ref().map(|(path, _)| *path);
+                if let Some((_, conditions)) = found {
+                    *expression = take(body);
+                    let path = self.singleton(expression);
+                    return self.guard(expression, path, conditions);
+                }
+                self.rewrite(body);
+            }
             Expression::Filter(input, variable, condition) => {
-                let path = self.singleton(input);
-                self.bindings[*variable] = path;
+                let found = self.filtered_singleton(input);
+                self.bindings[*variable] = found.as_ref().map(|(path, _)| *path);
                 self.rewrite(condition);
-                let node = self.node(path?);
-                *expression =
-                    Expression::If(take(condition).into(), node.into(), Expression::Sequence(Vec::new()).into());
+                let (path, mut conditions) = found?;
+                conditions.push(take(condition));
+                return self.guard(expression, Some(path), conditions);
             }
             Expression::Numbered { items, each, .. } => [items, each].into_iter().for_each(|part| self.rewrite(part)),
             Expression::Arithmetic(_, left, right) => [left, right].into_iter().for_each(|part| self.rewrite(part)),

@@ -4,9 +4,9 @@
 //! document, a node is identified by its path and its place among the nodes of that path.
 
 use super::segments::SegmentSet;
-use super::stored_segment::{StoredSegment, each_equal};
+use super::stored_segment::StoredSegment;
 use super::text_matches::Terms;
-use crate::cache::segments::TextTable;
+use crate::cache::segments::{TextTable, each_equal};
 use crate::cache::selections::{TextHit, TextHits};
 use crate::error::{Result, failed};
 use crate::fragment::BoundSearches;
@@ -143,32 +143,25 @@ impl<'s, 'a> SegmentSearches<'s, 'a> {
             let indexed =
                 StoredSegment { reader: self.stored.reader, set: &index.set, listed: &index.set.segments[*place] };
             let pairs = indexed.pairs_with(self.stored)?;
-            if pairs.is_empty() {
+            if pairs.all.is_empty() {
                 continue;
             }
             let table = &*indexed.table()?;
             let Some(path) = table.find_path(path) else { continue };
             if search.used_for != SearchUse::Statistics {
-                each_equal(
-                    &hits.all,
-                    &pairs,
-                    |hit, pair| hit.document.cmp(&pair.in_index),
-                    |hit, pair| {
-                        let counts = hit.is_match || search.used_for == SearchUse::Bm25;
-                        if counts && table.path_of(hit.text) == path && !removed.contains(hit.document) {
-                            Text { table, hits, number: hit.text, hit: Some(hit) }.add_to(
-                                &mut matches,
-                                pair.in_columns,
-                                search,
-                            );
-                        }
-                    },
-                );
+                matches.found.reserve(hits.all.len().min(self.documents.len()));
+                let add = |hit: &TextHit, document: u32| {
+                    let counts = hit.is_match || search.used_for == SearchUse::Bm25;
+                    if counts && table.path_of(hit.text) == path && !removed.contains(hit.document) {
+                        Text { table, hits, number: hit.text, hit: Some(hit) }.add_to(&mut matches, document, search);
+                    }
+                };
+                pairs.each_of(&hits.all, |hit| hit.document, add);
                 continue;
             }
             let mut rest = &hits.all[..];
             each_equal(
-                &pairs,
+                &pairs.all,
                 self.documents,
                 |pair, document| pair.in_columns.cmp(document),
                 |pair, _| {

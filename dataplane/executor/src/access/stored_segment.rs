@@ -1,15 +1,13 @@
 //! One segment of an index or of columns: its documents, its cached tables, and the documents that it shares with another.
 
 use super::segments::SegmentSet;
-use crate::cache::segments::{Pair, SegmentKey, TextTable, cached};
+use crate::cache::segments::{Pair, Pairs, SegmentKey, TextTable, cached, each_equal};
 use crate::error::{Result, failed};
 use crate::replica::reader::ShardReader;
 use fixedbitset::FixedBitSet;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::segments::manifest;
 use phoenixmldb_types::DocumentName;
-use phoenixmldb_xquery::fulltext::inverted::gallop;
-use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -18,26 +16,6 @@ pub(crate) struct StoredSegment<'a> {
     pub(crate) reader: &'a ShardReader,
     pub(crate) set: &'a SegmentSet<'a>,
     pub(crate) listed: &'a manifest::Segment,
-}
-
-/// Visits each of the `items` with the one of the `others` that `order` finds equal. Both are sorted, and the time grows mostly with
-/// the shorter list.
-pub(crate) fn each_equal<'i, T, U>(
-    mut items: &'i [T],
-    mut others: &'i [U],
-    order: impl Fn(&T, &U) -> Ordering,
-    mut visit: impl FnMut(&'i T, &'i U),
-) {
-    while let (Some(item), Some(other)) = (items.first(), others.first()) {
-        match order(item, other) {
-            Ordering::Less => items = &items[gallop(items, |item| order(item, other).is_lt())..],
-            Ordering::Greater => others = &others[gallop(others, |other| order(item, other).is_gt())..],
-            Ordering::Equal => {
-                visit(item, other);
-                items = &items[1..];
-            }
-        }
-    }
 }
 
 impl SegmentSet<'_> {
@@ -120,7 +98,7 @@ impl StoredSegment<'_> {
     }
 
     /// The documents that this segment of an index shares with one of the columns, in any version.
-    pub(crate) fn pairs_with(&self, columns: &StoredSegment<'_>) -> Result<Arc<[Pair]>> {
+    pub(crate) fn pairs_with(&self, columns: &StoredSegment<'_>) -> Result<Arc<Pairs>> {
         cached(&self.reader.caches.segments.pairs, (self.key(), columns.listed.id), || {
             let (own, other) = (self.all_names()?, columns.all_names()?);
             let number = |all: &[DocumentName], name| all.element_offset(name).unwrap_or_default() as u32;
@@ -128,7 +106,8 @@ impl StoredSegment<'_> {
             each_equal(&own, &other, Ord::cmp, |one, same| {
                 pairs.push(Pair { in_index: number(&own, one), in_columns: number(&other, same) })
             });
-            let bytes = size_of_val(&pairs[..]);
+            let pairs = Pairs::new(pairs);
+            let bytes = pairs.heap_bytes();
             Ok((pairs.into(), bytes))
         })
     }

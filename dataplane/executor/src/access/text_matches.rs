@@ -4,8 +4,8 @@
 //! named only when they are wanted.
 
 use super::segments::SegmentSet;
-use super::stored_segment::{StoredSegment, each_equal};
-use crate::cache::segments::{Pair, cached};
+use super::stored_segment::StoredSegment;
+use crate::cache::segments::cached;
 use crate::cache::selections::TextHits;
 use crate::cache::word_positions::{Hit, subject_among};
 use crate::error::{Result, failed};
@@ -179,8 +179,11 @@ impl<'a> StoredMatches<'a> {
         let mut documents = FixedBitSet::with_capacity(columns.listed.documents as usize);
         documents.extend(columns.numbers(&self.index.stale)?.into_iter().map(|number| number as usize));
         for (stored, matches) in self.segments.iter().filter(|(_, matches)| !matches.is_empty()) {
-            let add = |_: &Match, pair: &Pair| documents.insert(pair.in_columns as usize);
-            each_equal(matches, &stored.pairs_with(columns)?, |found, pair| found.document.cmp(&pair.in_index), add);
+            stored.pairs_with(columns)?.each_of(
+                matches,
+                |found| found.document,
+                |_, number| documents.insert(number as usize),
+            );
         }
         Ok(documents)
     }

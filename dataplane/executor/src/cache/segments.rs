@@ -1,12 +1,15 @@
 //! Caches the decoded tables of segments, and which documents two segments share. A segment never changes.
 
-use crate::limits::{SEGMENT_BYTES_MAX, SEGMENT_TABLE_BYTES};
+use crate::limits::{SEGMENT_BYTES_MAX, SEGMENT_TABLE_BYTES, UNSHARED_PER_PAIR_MAX};
 use crate::vectors::Rows;
 use phoenixmldb_columns::SearchedPath;
 use phoenixmldb_memory::cache::Cache;
 use phoenixmldb_store::segments::texts::{ROOT_PATH, Texts};
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId};
 use phoenixmldb_xquery::distribute::field_path::FieldPath;
+use phoenixmldb_xquery::fulltext::inverted::gallop;
+use std::cmp::Ordering;
+use std::num::NonZeroU32;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -26,6 +29,77 @@ pub(crate) struct SegmentKey {
 pub(crate) struct Pair {
     pub(crate) in_index: u32,
     pub(crate) in_columns: u32,
+}
+
+/// Visits each of the `items` with the one of the `others` that `order` finds equal. Both are sorted, and the time grows mostly with
+/// the shorter list.
+pub(crate) fn each_equal<'i, T, U>(
+    mut items: &'i [T],
+    mut others: &'i [U],
+    order: impl Fn(&T, &U) -> Ordering,
+    mut visit: impl FnMut(&'i T, &'i U),
+) {
+    while let (Some(item), Some(other)) = (items.first(), others.first()) {
+        match order(item, other) {
+            Ordering::Less => items = &items[gallop(items, |item| order(item, other).is_lt())..],
+            Ordering::Greater => others = &others[gallop(others, |other| order(item, other).is_gt())..],
+            Ordering::Equal => {
+                visit(item, other);
+                items = &items[1..];
+            }
+        }
+    }
+}
+
+/// The documents that a segment of an index shares with one of the columns.
+pub(crate) struct Pairs {
+    pub(crate) all: Vec<Pair>,
+    /// One more than the number in the columns of each document of the index from the first pair to the last. Empty if few of those have one.
+    by_index: Vec<Option<NonZeroU32>>,
+}
+
+impl Pairs {
+    pub(crate) fn new(all: Vec<Pair>) -> Self {
+        let span = all.first().zip(all.last()).map_or(0, |(first, last)| (last.in_index - first.in_index) as usize + 1);
+        let mut by_index = Vec::new();
+        if span <= all.len() * UNSHARED_PER_PAIR_MAX {
+            by_index.resize(span, None);
+            for pair in &all {
+                by_index[(pair.in_index - all[0].in_index) as usize] = NonZeroU32::new(pair.in_columns + 1);
+            }
+        }
+        Self { all, by_index }
+    }
+
+    pub(crate) fn heap_bytes(&self) -> usize {
+        size_of_val(&self.all[..]) + size_of_val(&self.by_index[..])
+    }
+
+    /// Visits the numbers in the index of some documents of the columns, whose numbers ascend.
+    pub(crate) fn each_in_index(&self, in_columns: &[u32], mut visit: impl FnMut(u32)) {
+        let Some((first, last)) = self.all.first().zip(self.all.last()) else { return };
+        if (last.in_columns - first.in_columns) as usize >= self.all.len() {
+            let order = |number: &u32, pair: &Pair| number.cmp(&pair.in_columns);
+            return each_equal(in_columns, &self.all, order, |_, pair| visit(pair.in_index));
+        }
+        let found = in_columns.iter().filter_map(|number| self.all.get(number.checked_sub(first.in_columns)? as usize));
+        found.for_each(|pair| visit(pair.in_index));
+    }
+
+    /// Visits the items that the columns have, each with its number there. `in_index` gives their numbers, which never descend.
+    pub(crate) fn each_of<T>(&self, items: &[T], in_index: impl Fn(&T) -> u32, mut visit: impl FnMut(&T, u32)) {
+        let Some(first) = self.all.first().map(|pair| pair.in_index).filter(|_| !self.by_index.is_empty()) else {
+            let order = |item: &T, pair: &Pair| in_index(item).cmp(&pair.in_index);
+            return each_equal(items, &self.all, order, |item, pair| visit(item, pair.in_columns));
+        };
+        for item in &items[items.partition_point(|item| in_index(item) < first)..] {
+            match self.by_index.get((in_index(item) - first) as usize) {
+                Some(Some(number)) => visit(item, number.get() - 1),
+                Some(None) => {}
+                None => break,
+            }
+        }
+    }
 }
 
 /// The [`Texts`] of a segment, with what searches derive from them.
@@ -104,7 +178,7 @@ pub(crate) struct SegmentCaches {
     pub(crate) names: Cache<SegmentKey, Arc<[DocumentName]>>,
     pub(crate) tables: Cache<SegmentKey, Arc<TextTable>>,
     /// By the segment of the index, and the ID of that of the columns.
-    pub(crate) pairs: Cache<(SegmentKey, u64), Arc<[Pair]>>,
+    pub(crate) pairs: Cache<(SegmentKey, u64), Arc<Pairs>>,
     pub(crate) vectors: Cache<SegmentKey, Arc<Rows>>,
 }
 

@@ -11,7 +11,7 @@ pub(crate) const MANIFEST: u8 = 8;
 const SEGMENT: u8 = 9;
 
 /// Follows index number 0, behind the [attachments](crate::posting::Attachment).
-const COLUMNS: u8 = u8::MAX;
+pub(crate) const COLUMNS: u8 = u8::MAX;
 
 /// The parts of a segment.
 #[derive(Clone, Copy)]

@@ -24,7 +24,7 @@ pub mod update;
 pub mod writer;
 
 pub use keys::IndexKeys;
-pub(crate) use keys::MANIFEST;
+pub(crate) use keys::{COLUMNS, MANIFEST};
 
 #[cfg(test)]
 mod segment_test;

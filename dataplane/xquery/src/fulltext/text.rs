@@ -2,13 +2,18 @@
 
 use super::language::Language;
 use super::words::{Form, stems, word_ranges};
+use hashbrown::HashMap;
 use phoenixmldb_xdm::QueryBudget;
 use phoenixmldb_xdm::error::Result;
 use std::borrow::Cow;
 use std::ops::Range;
+use std::rc::Rc;
 
 /// The positions of the first and the last word of an occurrence.
 pub(super) type Span = (usize, usize);
+
+/// Equal words share theirs. Stemming each occurrence would take half the time of highlighting an article.
+type Stems = Rc<[String]>;
 
 struct Entry<'a> {
     bytes: Range<usize>,
@@ -37,7 +42,7 @@ pub(super) struct Text<'a> {
     source: &'a str,
     words: Vec<Entry<'a>>,
     /// The stems of each word, for the languages that were asked for.
-    stems: Vec<(Language, Vec<Vec<String>>)>,
+    stems: Vec<(Language, Vec<Stems>)>,
     pub(super) budget: &'a QueryBudget,
     retained_bytes: u64,
 }
@@ -75,8 +80,16 @@ impl<'a> Text<'a> {
             return Ok(at);
         }
         self.budget.charge(self.words.len() as u64)?;
-        self.retain(self.source.len() + self.words.len() * (size_of::<Vec<String>>() + size_of::<String>()))?;
-        let all = self.words.iter().map(|word| stems(language, &self.source[word.bytes.clone()])).collect();
+        self.retain(self.source.len() + self.words.len() * size_of::<Stems>())?;
+        let mut known: HashMap<&str, Stems> = HashMap::new();
+        let mut all = Vec::with_capacity(self.words.len());
+        for position in 0..self.words.len() {
+            let word = &self.source[self.words[position].bytes.clone()];
+            if !known.contains_key(word) {
+                self.retain(2 * size_of::<(&str, Stems)>() + size_of::<String>())?;
+            }
+            all.push(known.entry(word).or_insert_with(|| stems(language, word).into()).clone());
+        }
         self.stems.push((language, all));
         Ok(self.stems.len() - 1)
     }
@@ -87,7 +100,7 @@ impl<'a> Text<'a> {
         Token {
             written: &self.source[bytes.clone()],
             key,
-            stems: stems_at.map(|at| self.stems[at].1[position].as_slice()).unwrap_or_default(),
+            stems: stems_at.map(|at| &*self.stems[at].1[position]).unwrap_or_default(),
             follows_period: previous_end.is_some_and(|end| self.source.as_bytes()[end..bytes.start] == *b"."),
         }
     }

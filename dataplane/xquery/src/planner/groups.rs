@@ -21,10 +21,10 @@ use super::static_types::may_be_json;
 use super::static_types::{is_atomic, is_nodes};
 use crate::compile::expressions::simple_map;
 use crate::compile::expressions::{
-    bound_slots, call, first_operand, flwor, for_clause, is_call_of, local, member, take,
+    bound_slots, call, first_operand, flwor, for_clause, is_call_of, is_streaming, local, member, take,
 };
 use crate::compile::operators::{Choice, Mode, Test};
-use crate::compile::plan::{Clause, GroupKey, Op, Plan, Step};
+use crate::compile::plan::{Clause, GroupKey, Op, Plan, Slot, Step};
 use crate::compile::{children_mut, reads};
 use crate::context::CODEPOINT_COLLATION;
 use crate::shards::{Column, Shape};
@@ -37,11 +37,37 @@ impl Planner {
     pub(super) fn plan_groups(&mut self, plan: &mut Plan) -> bool {
         let Op::Flwor(clauses, _) = &plan.op else { return false };
         let is_grouped = self.blocking_clause(clauses).is_some_and(|at| matches!(clauses[at], Clause::GroupBy { .. }));
-        let Some((test, then)) = is_grouped.then(|| self.split_groups(plan)).flatten() else { return false };
+        let split = if is_grouped { self.split_groups(plan) } else { self.split_facet(plan) };
+        let Some((test, then)) = split else { return false };
         let Op::Flwor(clauses, result) = &mut plan.op else { unreachable!("matched above") };
         self.plan_clauses(clauses, result);
         plan.op = Op::Choose(Box::new(Choice { test, then, otherwise: take(plan) }));
         true
+    }
+
+    /// Splits the groups of the hits in several containers. Members of the same type have partial groups of the same form.
+    fn split_facet(&mut self, original: &Plan) -> Option<(Test, Plan)> {
+        let Op::Flwor(clauses, result) = &original.op else { return None };
+        let Clause::For { input, position: None, allowing_empty: false, .. } = clauses.first()? else { return None };
+        let Clause::GroupBy { .. } = clauses.iter().find(|clause| !is_streaming(clause))? else { return None };
+        let members = self.searched_containers(input)?;
+        let mut splits = Vec::new();
+        for member in members {
+            let mut clauses = clauses.clone();
+            let Clause::For { input, .. } = &mut clauses[0] else { return None };
+            *input = member.clone();
+            let (Test::Succeeds(all, scan), rest) =
+                self.split_groups(&Plan { op: Op::Flwor(clauses, result.clone()), span: original.span })?
+            else {
+                return None;
+            };
+            splits.push((scan, (all, rest)));
+        }
+        let (scans, mut rests): (Vec<Plan>, Vec<(Slot, Plan)>) = splits.into_iter().unzip();
+        // Partial groups that have been spilled cannot be concatenated, so they fail the test.
+        let in_memory = SequenceType::new(ItemType::AnyArray, Occurrence::Any);
+        let partial = Plan::from(Op::TreatAs(Box::new(Plan::from(Op::Sequence(scans))), in_memory));
+        rests.pop().map(|(all, rest)| (Test::Succeeds(all, partial), rest))
     }
 
     /// Turns `for $v in $nodes/f()` into `for $n in $nodes for $v in $n ! f()`, because a shard orders its groups by a node of

@@ -16,8 +16,7 @@ use super::ranking::has_search;
 use super::state::{Planner, Site};
 use super::static_types::is_nodes;
 use crate::compile::expressions::{
-    are_conditions, count_where, each_plan_mut, first_operand, flwor, integer, is_call_of, is_pinned, size, take,
-    uses_focus, uses_position,
+    are_conditions, each_plan_mut, first_operand, flwor, integer, is_pinned, size, take, uses_focus, uses_position,
 };
 use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot, Step};
 use crate::compile::{Scope, children, children_mut, dependencies, reads};
@@ -115,18 +114,8 @@ impl Planner {
         }
         let (count, is_once) = reads(body, slot);
         let may_repeat = || self.is_planned_sequence(value) && dependencies(value).pure;
-        // The indexes give the total and the page of several collections, but each facet would read all hits again.
-        let groups = |plan: &Plan| {
-            matches!(&plan.op, Op::Flwor(clauses, _) if clauses.iter().any(|clause| matches!(clause, Clause::GroupBy { .. })))
-                || is_call_of(plan, "distinct-values")
-        };
-        let is_searched_union = || {
-            is_once
-                && self.is_union(value)
-                && has_search(value)
-                && dependencies(value).pure
-                && count_where(body, &groups) == 0
-        };
+        // Indexes answer each use without documents, whereas the variable would hold every hit.
+        let is_searched_union = || is_once && self.searched_containers(value).is_some() && dependencies(value).pure;
         let is_wanted = count > 0 && (self.is_whole_collection(value) || is_searched_union())
             || count == 1 && (is_once || may_repeat());
         is_wanted && self.substitute(body, slot, value)

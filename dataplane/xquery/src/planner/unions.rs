@@ -19,6 +19,7 @@
 
 use super::aggregates::Aggregate;
 use super::distributive::{Yields, input_of, keeps_own_nodes};
+use super::ranking::has_search;
 use super::scans::Consumer;
 use super::state::Planner;
 use super::static_types::is_nodes;
@@ -176,6 +177,13 @@ impl Planner {
             self.distributes(member, &self.collection_input()) == Some(Yields::OwnNodes)
                 && container_of(member).is_some_and(|name| containers.insert(name))
         })
+    }
+
+    /// The members of a union with a search, if they select nodes of the same type from different containers.
+    pub(super) fn searched_containers<'p>(&self, plan: &'p Plan) -> Option<&'p [Plan]> {
+        let (Op::Sequence(members) | Op::Set(SetOp::Union, members)) = &plan.op else { return None };
+        let is_alike = |pair: &[Plan]| self.type_of(&pair[0]) == self.type_of(&pair[1]);
+        (has_search(plan) && self.are_separate(members) && members.windows(2).all(is_alike)).then_some(members)
     }
 
     /// Recognises a union whose members can be aggregated one by one.

@@ -236,7 +236,10 @@ async fn typed_indexes_agree_with_a_scan_before_and_after_a_value_is_unfit(clien
     let expected = [("day", 1), ("at", 1), ("@paid", 1), ("prices", 1), ("/order/price", 0), ("metadata(status)", 0)];
     assert_eq!(unfit, expected);
     let (code, error) = refused(&cli(&client.nodes(), &["index", "create", "c", "price as money"]));
-    assert!(code == 2 && error.contains("string, number, date, dateTime, boolean, vector(DIMENSIONS), text"), "{code} {error}");
+    assert!(
+        code == 2 && error.contains("string, number, date, dateTime, boolean, vector(DIMENSIONS), text"),
+        "{code} {error}"
+    );
 }
 
 async fn an_index_saves_reads(client: &Client) {

@@ -15,6 +15,7 @@ use phoenixmldb_runtime::threads::parallel;
 use phoenixmldb_store::segments::IndexKeys;
 use phoenixmldb_store::segments::manifest::Segment;
 use phoenixmldb_store::segments::reader::SegmentReader;
+use phoenixmldb_store::segments::texts::Texts;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xquery::distribute::nearest::Nearest;
 use std::collections::BinaryHeap;
@@ -24,6 +25,9 @@ use std::sync::Arc;
 type Bound = i32;
 
 const MILLIONTHS: f32 = 1e6;
+
+/// About as many vectors exceed the highest bound in such a sample.
+const VECTORS_PER_SAMPLE: usize = 64;
 
 /// A vector of a segment.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,9 +55,32 @@ struct Scan {
 /// What a scan has found.
 #[derive(Default)]
 struct Found {
-    vectors: BinaryHeap<Scanned>,
+    /// The highest bounds. Most searches end before they need more of a segment, which spares ordering the others.
+    best: BinaryHeap<Scanned>,
+    others: Vec<Scanned>,
     /// For an approximate search: the distance and the text of each candidate.
     candidates: Vec<(u16, u32)>,
+}
+
+impl Found {
+    fn new(mut others: Vec<Scanned>, candidates: Vec<(u16, u32)>) -> Self {
+        let sampled = others.iter().step_by(VECTORS_PER_SAMPLE).map(|vector| vector.bound);
+        let least = sampled.max().unwrap_or(Bound::MIN);
+        let mut best = Vec::new();
+        let mut at = 0;
+        while let Some(skipped) = others[at..].iter().position(|vector| vector.bound >= least) {
+            at += skipped;
+            best.push(others.swap_remove(at));
+        }
+        Self { best: best.into(), others, candidates }
+    }
+
+    fn pop(&mut self) -> Option<Scanned> {
+        if self.best.is_empty() {
+            self.best = std::mem::take(&mut self.others).into();
+        }
+        self.best.pop()
+    }
 }
 
 impl Scan {
@@ -71,7 +98,16 @@ impl Scan {
     fn run(self) -> Result<Found> {
         let mut texts = Vec::with_capacity(self.documents.count_ones(..));
         let mut unbounded = Vec::new();
+        let Texts { paths, first_texts, .. } = &self.table.texts;
+        // Every document has a text, so equal counts mean that their numbers agree.
+        let is_plain = paths.len() == first_texts.len();
         for document in self.documents.ones() {
+            if is_plain {
+                if self.selected[paths[document] as usize] {
+                    texts.push(document as u32);
+                }
+                continue;
+            }
             let before = texts.len();
             texts.extend(self.table.texts_of(document as u32).filter(|text| self.selected[self.table.path_of(*text)]));
             if self.may_combine_fields && texts.len() > before + 1 {
@@ -89,7 +125,7 @@ impl Scan {
         let scanned = |(text, bound): (u32, f32)| Scanned { bound: (bound * MILLIONTHS) as Bound + 2, text };
         let mut vectors = Vec::from_iter(rows.bounds(&self.probe, &texts).into_iter().map(scanned));
         vectors.extend(unbounded);
-        Ok(Found { vectors: vectors.into(), candidates })
+        Ok(Found::new(vectors, candidates))
     }
 }
 
@@ -105,10 +141,12 @@ fn limit_candidates(found: &mut [Found], count: usize) {
     let mut distances = Vec::from_iter(found.iter().flat_map(|found| &found.candidates).map(|(distance, _)| *distance));
     keep_lowest(&mut distances, count);
     let farthest = distances.into_iter().max().unwrap_or(0);
-    for Found { vectors, candidates } in found {
+    for Found { best, others, candidates } in found {
         candidates.retain(|(distance, _)| *distance > farthest);
         candidates.sort_unstable_by_key(|(_, text)| *text);
-        vectors.retain(|vector| candidates.binary_search_by_key(&vector.text, |(_, text)| *text).is_err());
+        let is_kept = |vector: &Scanned| candidates.binary_search_by_key(&vector.text, |(_, text)| *text).is_err();
+        best.retain(is_kept);
+        others.retain(is_kept);
     }
 }
 
@@ -174,14 +212,13 @@ impl<'a> Bounds<'a> {
                 limit_candidates(rest.split_off_mut(..of_shard.len()).unwrap_or_default(), count);
             }
         }
-        let heads =
-            found.iter_mut().enumerate().filter_map(|(segment, found)| Some((found.vectors.pop()?, segment))).collect();
+        let heads = found.iter_mut().enumerate().filter_map(|(segment, found)| Some((found.pop()?, segment))).collect();
         Ok(Self { segments, found, heads })
     }
 
     pub(super) fn next(&mut self) -> Option<Next> {
         let (Scanned { bound, text }, segment) = self.heads.pop()?;
-        self.heads.extend(self.found[segment].vectors.pop().map(|next| (next, segment)));
+        self.heads.extend(self.found[segment].pop().map(|next| (next, segment)));
         Some(Next {
             bound: f64::from(bound) / f64::from(MILLIONTHS),
             shard: self.segments[segment].shard,

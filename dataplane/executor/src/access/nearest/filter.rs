@@ -3,7 +3,7 @@
 use crate::access::candidates::Candidates;
 use crate::access::column_searches::{ColumnSearches, SegmentSearches};
 use crate::access::segments::SegmentSet;
-use crate::access::stored_segment::{StoredSegment, each_equal};
+use crate::access::stored_segment::StoredSegment;
 use crate::access::{columns, index_lookup};
 use crate::error::Result;
 use crate::fragment::IndexedNearest;
@@ -86,13 +86,7 @@ impl ShardVectors<'_> {
                 numbers = passing(run, evaluation.of_segment(segment, &texts), &numbers)?;
             }
             for (vectors, allowed) in self.set.all(run.reader).zip(&mut allowed).filter(|_| !numbers.is_empty()) {
-                let pairs = vectors.pairs_with(&stored)?;
-                each_equal(
-                    &numbers,
-                    &pairs,
-                    |number, pair| number.cmp(&pair.in_columns),
-                    |_, pair| allowed.insert(pair.in_index as usize),
-                );
+                vectors.pairs_with(&stored)?.each_in_index(&numbers, |number| allowed.insert(number as usize));
             }
         }
         Ok(allowed)
