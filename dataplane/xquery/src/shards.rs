@@ -31,7 +31,9 @@ impl ShardRequest {
     #[must_use]
     pub fn matches_any_word(&self) -> bool {
         let values = self.variables.iter().flat_map(|(_, values)| values).filter_map(Atomic::as_text).map(Str::as_str);
-        values.chain(self.fragment.iter().map(|fragment| fragment.text.as_str())).any(BoxOptions::has_any_word)
+        let mut texts = self.fragment.iter().map(|fragment| fragment.text.as_str());
+        values.chain(texts.clone()).any(BoxOptions::has_any_word)
+            || texts.any(|text| text.contains("\"any-word\" : true()"))
     }
 }
 

@@ -5,7 +5,7 @@
 //!
 //! The thread that starts a short request takes its shards itself, as one [`inline`] attempt without jobs.
 
-use crate::limits::THREAD_OVERHEAD_BYTES;
+use crate::limits::{RECRUIT_INTERVAL_MS, THREAD_OVERHEAD_BYTES};
 use parking_lot::Mutex;
 use phoenixmldb_memory::Account;
 use phoenixmldb_runtime::threads;
@@ -66,12 +66,22 @@ impl Workers {
     pub(crate) fn submit(self: &Arc<Self>, jobs: impl IntoIterator<Item = Job>) {
         self.queue.lock().jobs.extend(jobs);
         self.add_thread_below(1);
+        if self.is_worth_threads() {
+            self.add_thread_below(self.threads_max);
+        }
+    }
+
+    /// A query that has moved to the pool gains little from saving a further change of threads, and much from idle cores.
+    fn is_worth_threads(&self) -> bool {
+        threads::is_pooled()
+            && self.history.has_exceeded(Duration::from_millis(RECRUIT_INTERVAL_MS))
+            && !threads::is_saturated()
     }
 
     /// Runs work on this thread until it ends or is interrupted, unless the request is unlikely to be short.
     pub(crate) fn attempt(self: &Arc<Self>, work: impl FnOnce(&Turn)) {
         let is_pooled = self.queue.lock().pooled.is_some();
-        if !is_pooled && (inline::is_running() || self.history.is_promising()) {
+        if !is_pooled && (inline::is_running() || self.history.is_promising() && !self.is_worth_threads()) {
             self.account.enter(|| self.history.attempt(|| work(&Turn::new(self.clone(), true))));
         }
     }

@@ -98,6 +98,12 @@ impl History {
         }
     }
 
+    /// Whether there has been a run, and the last has taken longer than `limit`.
+    #[must_use]
+    pub fn has_exceeded(&self, limit: Duration) -> bool {
+        forced().is_none() && self.0.lock().last.is_some_and(|last| last > limit)
+    }
+
     /// Notes a run that was no attempt.
     pub fn record(&self, elapsed: Duration) {
         let mut recent = self.0.lock();

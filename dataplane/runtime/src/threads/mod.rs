@@ -34,7 +34,7 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use turn::Turn;
 
-pub use turn::{checkpoint, waiting};
+pub use turn::{checkpoint, is_pooled, waiting};
 
 /// Runs work for the current request, or for an account of its own. Must be called within the runtime.
 pub fn spawn(work: impl FnOnce() + Send + 'static) {

@@ -91,6 +91,12 @@ pub(super) fn is_long() -> bool {
     PROGRESS.get().is_some_and(|progress| progress.is_long)
 }
 
+/// Whether this thread runs a job of the pool.
+#[must_use]
+pub fn is_pooled() -> bool {
+    PROGRESS.get().is_some()
+}
+
 /// Lets other work go first if this work has had its turn. Long loops should call it at least every millisecond.
 pub fn checkpoint() {
     inline::checkpoint();

@@ -146,6 +146,45 @@ async fn until_the_index_answers_alone(through: &QueryCoordinator, expected: &st
 }
 
 #[test]
+fn a_vector_index_stays_exact_after_writes_and_a_failover() {
+    const NEAREST: &str = "string-join(subsequence(for $p in collection('c')/p \
+                           order by dbxml:similarity($p/v, [1, 0]) descending return $p/@n, 1, 3), ' ')";
+    operate(nodes(3), async |cluster| {
+        let here = cluster.through("node1");
+        here.create_container("c", &Default::default(), false, None, LIMIT).await.unwrap();
+        // Each write is nearer to the searched vector than all before it.
+        let mut distance = 100;
+        let mut write = async |numbers: std::ops::Range<usize>| {
+            for number in numbers {
+                distance -= 1;
+                let passage = format!("<p n='{number}'><v>20 {distance}</v></p>");
+                here.put_document(put("c", &format!("{number}.xml"), &passage, true), LIMIT).await.unwrap();
+            }
+        };
+        let until_few_are_read = async |expected: &str| {
+            eventually(|| async {
+                let (found, summary) = query(&here, request(NEAREST, ReadConsistency::Strong)).await.unwrap();
+                assert_eq!(found, expected);
+                let is_indexed = summary.shards.iter().all(|(_, shard)| shard.found_by == "the index v");
+                (is_indexed && summary.shards.iter().map(|(_, shard)| shard.documents).sum::<u64>() < 30).then_some(())
+            })
+            .await;
+        };
+        write(0..60).await;
+        let definition = IndexDefinition::parse("v as vector(2)").unwrap();
+        let create = IndexChange::Create { definition, if_not_exists: false, words_version: 4 };
+        here.change_indexes("c", &create, None, LIMIT).await.unwrap();
+        until_few_are_read("59 58 57").await;
+        write(10..20).await;
+        here.delete_document("c", "18.xml", None, false, None, LIMIT).await.unwrap();
+        cluster.stop("node2").await;
+        until_few_are_read("19 17 16").await;
+        write(55..65).await;
+        until_few_are_read("64 63 62").await;
+    });
+}
+
+#[test]
 fn a_rebuild_replaces_the_columns_of_every_shard() {
     operate(ClusterConfig { column_documents_min: 1, ..nodes(3) }, async |cluster| {
         sleep(Duration::from_secs(10)).await;
