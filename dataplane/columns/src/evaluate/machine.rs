@@ -535,26 +535,21 @@ impl<'b, 's> Machine<'b, 's> {
         let Some((left, right)) = self.optional_value(left)?.zip(self.optional_value(right)?) else {
             return Some(None);
         };
-        // Weights and scores need none of the engine's checks.
+        matches!((left, right), (Cell::Double(_), _) | (_, Cell::Double(_))).then_some(())?;
         let number = |cell: Cell| match cell {
             Cell::Double(bits) => Some(f64::from_bits(bits)),
             Cell::Integer(number) => Some(number as f64),
             _ => None,
         };
-        let quick = number(left).zip(number(right)).and_then(|(left, right)| match op {
-            arithmetic::Op::Add => Some(left + right),
-            arithmetic::Op::Multiply => Some(left * right),
-            _ => None,
-        });
-        // No operator for a double depends on the time zone.
-        let has_double = matches!((left, right), (Cell::Double(_), _) | (_, Cell::Double(_)));
-        if let Some(result) = quick.filter(|_| has_double) {
-            return Some(Some(Cell::Double(result.to_bits())));
-        }
-        let result = arithmetic::apply(op, &self.cells.value(left)?, &self.cells.value(right)?, 0)
-            .ok()
-            .filter(|_| has_double)?;
-        self.cells.cell(result).map(Some)
+        // Weights and scores need none of the engine's checks, and no operator for a double depends on the time zone.
+        let result = match (op, number(left).zip(number(right))) {
+            (arithmetic::Op::Add, Some((left, right))) => Cell::Double((left + right).to_bits()),
+            (arithmetic::Op::Multiply, Some((left, right))) => Cell::Double((left * right).to_bits()),
+            _ => {
+                self.cells.cell(arithmetic::apply(op, &self.cells.value(left)?, &self.cells.value(right)?, 0).ok()?)?
+            }
+        };
+        Some(Some(result))
     }
 
     #[cold]

@@ -47,9 +47,10 @@ pub(crate) fn is_static_error(error: &CoordinatorError) -> bool {
 impl ClusterReader {
     pub(crate) async fn target(&self, container: &str, request: &ShardRequest) -> Fetched<Target> {
         let container = self.find_container(&ContainerName::parse(container)?).await?;
-        if request.matches_any_word() {
-            self.coordinator.require(Feature::AnyWord)?;
-        }
+        // The request is searched only during an upgrade.
+        self.coordinator
+            .require(Feature::AnyWord)
+            .or_else(|error| if request.matches_any_word() { Err(error) } else { Ok(()) })?;
         let folder = self.folder_of(request.collection.as_deref())?;
         if !folder.is_empty() {
             Box::pin(self.require_folder(container.name.as_str(), &folder, request.collection.as_deref())).await?;
