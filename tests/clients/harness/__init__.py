@@ -5,6 +5,7 @@ from .driver import Driver, DriverError
 from .haproxy import HAProxy
 from .lossy_proxy import LossyProxy
 from .ports import free_ports
+from .provider import Provider
 from .scripted import ScriptedNodes
 from .waiting import wait_until
 
@@ -15,6 +16,7 @@ __all__ = [
     "HAProxy",
     "LossyProxy",
     "Node",
+    "Provider",
     "ScriptedNodes",
     "free_ports",
     "wait_until",
