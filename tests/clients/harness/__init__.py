@@ -2,6 +2,7 @@
 
 from .cluster import Cluster, Node
 from .driver import Driver, DriverError
+from .glewlwyd import Glewlwyd
 from .haproxy import HAProxy
 from .lossy_proxy import LossyProxy
 from .ports import free_ports
@@ -13,6 +14,7 @@ __all__ = [
     "Cluster",
     "Driver",
     "DriverError",
+    "Glewlwyd",
     "HAProxy",
     "LossyProxy",
     "Node",

@@ -76,13 +76,12 @@ class Provider:
         now, key = int(time.time()), self._key
         usual = {"iss": self.issuer, "aud": self.audience, "iat": now, "exp": now + self.lifetime_s}
         merged = {**usual, "jti": secrets.token_hex(8), "sub": sub, "groups": list(groups), **claims}
-        parts = [{"alg": "RS256", "kid": key.name}, {name: value for name, value in merged.items() if value is not None}]
+        parts = [
+            {"alg": "RS256", "kid": key.name},
+            {name: value for name, value in merged.items() if value is not None},
+        ]
         signed = ".".join(_encode(json.dumps(part).encode()) for part in parts)
         return f"{signed}.{_encode(_openssl('dgst', '-sha256', '-sign', key, data=signed.encode()))}"
-
-    def end_sessions(self) -> None:
-        """Revokes all refresh tokens."""
-        self._refresh_tokens.clear()
 
     def _answer(self, request: Request) -> Response:
         url = urlsplit(request.target)
