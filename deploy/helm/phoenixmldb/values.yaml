@@ -174,7 +174,7 @@ backup:
   podAnnotations: {}
   # An existing PersistentVolumeClaim, for backups that are not in a bucket.
   claim: ""
-  # A Secret whose key `api-key` belongs to a user with the reader and monitor roles. Required with auth.enabled.
+  # A Secret whose key `api-key` belongs to a user with the grants `monitor` and `get:*@*`. Required with auth.enabled.
   # Backups then have users, roles and API keys. With the key of an administrator they also have password hashes; set encryptTo.
   apiKeySecret: ""
   # Public keys from `phoenixmldb-cluster backup keygen`, to which the repository's backups are encrypted.
