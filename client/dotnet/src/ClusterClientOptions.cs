@@ -64,6 +64,13 @@ public sealed record ClusterClientOptions
     /// <summary>An API key, instead of a user name and password.</summary>
     public string? ApiKey { get; init; }
 
+    /// <summary>
+    /// Returns the current token of an identity provider, instead of a password or an API key. It is called before
+    /// every request, so it must be thread-safe, and should cache its token. If it throws, the call fails with an
+    /// <see cref="AccessDeniedException"/> that has this inner exception.
+    /// </summary>
+    public Func<CancellationToken, ValueTask<string>>? TokenCallback { get; init; }
+
     /// <summary>Whether connections use TLS. By default they do if another TLS option is set.</summary>
     public bool? UseTls { get; init; }
 
@@ -87,6 +94,8 @@ public sealed record ClusterClientOptions
 
     /// <summary>Adjusts the HTTP handler before its first use, for example to set a proxy.</summary>
     public Action<SocketsHttpHandler>? ConfigureHandler { get; init; }
+
+    internal bool HasCredentials => Password is not null || ApiKey is not null || TokenCallback is not null;
 
     internal bool IsEncrypted => UseTls ?? (TlsCa is not null || TlsCertificate is not null || TlsSkipVerify);
 
@@ -112,6 +121,9 @@ public sealed record ClusterClientOptions
         Require(
             ApiKey is null || ApiKey.Trim().All(character => character is > ' ' and <= '~'),
             "ApiKey must consist of printable ASCII characters");
+        Require(
+            TokenCallback is null || (Username is null && ApiKey is null),
+            "TokenCallback cannot be combined with Username, Password or ApiKey");
         Require((TlsCertificate is null) == (TlsKey is null), "TlsCertificate and TlsKey must be used together");
     }
 

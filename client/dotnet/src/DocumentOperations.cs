@@ -9,11 +9,15 @@ namespace PhoenixmlDb.Cluster;
 /// </summary>
 public abstract partial class DocumentOperations
 {
-    private readonly WriteSession _session = new();
-
-    private protected DocumentOperations(Transport transport) => Transport = transport;
+    private protected DocumentOperations(Transport transport, WriteSession? session = null)
+    {
+        Transport = transport;
+        Session = session ?? new();
+    }
 
     private protected Transport Transport { get; }
+
+    private protected WriteSession Session { get; }
 
     /// <summary>Creates or replaces a document from its XML or JSON text.</summary>
     /// <exception cref="MalformedDocumentException">The text is not well-formed.</exception>
@@ -138,6 +142,18 @@ public abstract partial class DocumentOperations
         return SendJsonAsync(request, Json.Strings, cancellationToken);
     }
 
+    /// <summary>
+    /// Changes the label of a document, or removes it if the label is null or <see cref="Labels.None"/>. This needs the
+    /// put permission on both labels.
+    /// </summary>
+    /// <exception cref="DocumentNotFoundException">The document does not exist.</exception>
+    public Task SetLabelAsync(
+        string container, string name, string? label, CancellationToken cancellationToken = default)
+    {
+        var changes = new Dictionary<string, string?> { [Labels.MetadataKey] = Labels.Member(label) ?? "" };
+        return SetMetadataAsync(container, name, changes, cancellationToken);
+    }
+
     /// <summary>Replaces all metadata of a document.</summary>
     /// <exception cref="DocumentNotFoundException">The document does not exist.</exception>
     public Task ReplaceMetadataAsync(
@@ -165,7 +181,7 @@ public abstract partial class DocumentOperations
         SendAsync(request, (response, token) => response.ReadJsonAsync(read, token), cancellationToken);
 
     private protected Request Write(HttpMethod method, string path) =>
-        new(method, path) { Effect = Effect.Write, Session = _session };
+        new(method, path) { Effect = Effect.Write, Session = Session };
 
     private protected Request Write(HttpMethod method, string container, string collection, string name) =>
         Write(method, PathOf(container, collection, name)) with { Document = (container, name) };
@@ -233,6 +249,7 @@ public abstract partial class DocumentOperations
             .With("binary", isBinary ? "true" : null)
             .IfVersion(expectsNone ? null : options?.IfVersion)
             .WithHeader("If-None-Match", expectsNone || options is { Overwrite: false } ? "*" : null)
+            .WithHeader("Phoenixml-Label", Labels.Checked(options?.Label))
             .WithHeader("Phoenixml-Metadata", metadata);
         TimeSpan? timeout = body is StreamBody { IsLarge: true } ? Limits.TimeoutMax : null;
         return StoreAsync(request with { Body = body, Timeout = timeout });

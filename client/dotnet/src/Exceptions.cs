@@ -36,7 +36,7 @@ public class PhoenixmlDbException : Exception
             new XQueryException(problem),
         "TXN_CONFLICT" => new TransactionConflictException(problem),
         "TXN_ABORTED" or "TXN_TIMEOUT" or "TXN_NOT_FOUND" => new TransactionException(problem, cause),
-        "UNAUTHENTICATED" or "PERMISSION_DENIED" or "TLS_REQUIRED" => new AccessDeniedException(problem),
+        "UNAUTHENTICATED" or "PERMISSION_DENIED" or "TLS_REQUIRED" => new AccessDeniedException(problem, cause),
         "DEADLINE_EXCEEDED" => new DeadlineExceededException(problem, cause),
         "OUTCOME_UNKNOWN" => new OutcomeUnknownException(problem, cause),
         _ when problem.IsRetryable => new ClusterUnavailableException(problem, cause),
@@ -164,10 +164,13 @@ public sealed class TransactionConflictException : TransactionException
     internal TransactionConflictException(Problem problem) : base(problem) { }
 }
 
-/// <summary>The credentials are missing or invalid, lack a permission, or require TLS.</summary>
+/// <summary>
+/// The credentials are missing or invalid, lack a permission, or require TLS; or the token callback has failed. For a
+/// rejected token, <c>Metadata["token"]</c> is the reason, such as <c>expired</c>.
+/// </summary>
 public sealed class AccessDeniedException : PhoenixmlDbException
 {
-    internal AccessDeniedException(Problem problem) : base(problem) { }
+    internal AccessDeniedException(Problem problem, Exception? cause) : base(problem, cause) { }
 }
 
 /// <summary>No node could serve the request. Nothing was changed, and the call may succeed later.</summary>

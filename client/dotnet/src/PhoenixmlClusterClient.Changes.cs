@@ -43,7 +43,8 @@ public sealed partial class PhoenixmlClusterClient
     /// <summary>
     /// Stores an earlier version again, with its metadata and media type, and returns the new version. The content
     /// passes through memory. <paramref name="ifVersion"/> is the version to replace, or 0 for a deleted document; it
-    /// defaults to the one at the start of the call.
+    /// defaults to the one at the start of the call. The document keeps its current label, or if it is deleted, gets
+    /// the label that it had last.
     /// </summary>
     /// <exception cref="DocumentNotFoundException">The document did not exist at that version.</exception>
     /// <exception cref="VersionConflictException">The document has changed in the meantime.</exception>
@@ -57,12 +58,24 @@ public sealed partial class PhoenixmlClusterClient
         ifVersion ??= await CurrentVersionAsync(container, name, cancellationToken).ConfigureAwait(false);
         var at = new ReadOptions { AtTimestamp = version };
         BinaryDocument old = await GetBinaryAsync(container, name, at, cancellationToken).ConfigureAwait(false);
-        IReadOnlyDictionary<string, string> metadata =
-            await GetMetadataAsync(container, name, at, cancellationToken).ConfigureAwait(false);
+        var metadata = new Dictionary<string, string>(
+            await GetMetadataAsync(container, name, at, cancellationToken).ConfigureAwait(false));
+        // A revert must not publish a document. An existing one keeps its label, and a deleted one gets its last label.
+        metadata.Remove(Labels.MetadataKey);
+        string? label = null;
+        if (ifVersion == 0)
+        {
+            Request newest = new Request(HttpMethod.Get, PathOf(container, "history", name)).With("limit", "1");
+            IReadOnlyList<DocumentVersion> versions =
+                await SendJsonAsync(newest, json => json.List("versions", DocumentVersion.From), cancellationToken)
+                    .ConfigureAwait(false);
+            label = versions is [var deletion, ..] ? deletion.Label : old.Info.Label;
+        }
+
         string? mediaType = old.Info.MediaType;
         if (Json.Object(metadata!).ToJsonString().Length <= Limits.MetadataHeaderBytesMax)
         {
-            var options = new PutOptions { IfVersion = ifVersion, Metadata = metadata };
+            var options = new PutOptions { IfVersion = ifVersion, Metadata = metadata, Label = label };
             var body = new BytesBody(old.Content, mediaType);
             return (await PutAsync(container, name, body, mediaType is not null, options, cancellationToken)
                 .ConfigureAwait(false)).Version;
@@ -76,6 +89,7 @@ public sealed partial class PhoenixmlClusterClient
             ["name"] = name,
             ["contentBase64"] = Convert.ToBase64String(old.Content.Span),
             ["mediaType"] = mediaType,
+            ["label"] = label,
             ["metadata"] = Json.Object(metadata!),
             ["ifVersion"] = ifVersion.Value.ToString(CultureInfo.InvariantCulture),
         };

@@ -24,11 +24,26 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
     {
     }
 
-    /// <summary>The options that the client was created with.</summary>
+    private PhoenixmlClusterClient(Transport transport, WriteSession session) : base(transport, session)
+    {
+    }
+
+    /// <summary>The options that the client was created with. Those of a view lack its credentials.</summary>
     public ClusterClientOptions Options => Transport.Options;
 
     /// <summary>The addresses of the configured nodes, followed by those of the discovered ones.</summary>
     public IReadOnlyList<string> Nodes => Transport.Pool.Addresses;
+
+    /// <summary>
+    /// Returns a view that shares this client's connections, and makes all of its calls with the given token. It is
+    /// cheap enough to create for each request of an application's user, and needs no disposal.
+    /// </summary>
+    /// <exception cref="ArgumentException">The token cannot be sent in a header.</exception>
+    public PhoenixmlClusterClient WithToken(string token) => new(new Transport(Transport, token), Session);
+
+    /// <summary>Returns the user that the client's credentials identify, and the user's permissions.</summary>
+    public Task<Caller> WhoAmIAsync(CancellationToken cancellationToken = default) =>
+        SendJsonAsync(new Request(HttpMethod.Get, "/v1/whoami"), Caller.From, cancellationToken);
 
     /// <summary>Creates a container.</summary>
     /// <exception cref="ContainerExistsException">A container of this name exists.</exception>
@@ -73,16 +88,22 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
 
         async Task<ContainerInfo> UpdateAsync()
         {
+            ContainerInfo info;
             try
             {
-                return await SendJsonAsync(request, ContainerInfo.From, cancellationToken).ConfigureAwait(false);
+                info = await SendJsonAsync(request, ContainerInfo.From, cancellationToken).ConfigureAwait(false);
             }
             catch (PhoenixmlDbException error) when (settings.Confirm && error.Problem.NeedsConfirmation)
             {
                 // Only a node that asks for the parameter accepts it.
-                return await SendJsonAsync(request.With("confirm", "true"), ContainerInfo.From, cancellationToken)
+                info = await SendJsonAsync(request.With("confirm", "true"), ContainerInfo.From, cancellationToken)
                     .ConfigureAwait(false);
             }
+
+            return settings.AddLabels.Except(info.Labels, StringComparer.OrdinalIgnoreCase).Any()
+                ? throw PhoenixmlDbException.From(
+                    new Problem("UNSUPPORTED", "the cluster did not add the labels", "upgrade all of its nodes"))
+                : info;
         }
     }
 
@@ -223,7 +244,7 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
         }
     }
 
-    /// <summary>Closes the connections.</summary>
+    /// <summary>Closes the connections. On a view from <see cref="WithToken"/>, it does nothing.</summary>
     public void Dispose() => Transport.Dispose();
 
     /// <inheritdoc cref="Dispose"/>

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 
@@ -45,8 +46,29 @@ internal sealed class Driver
             new PutOptions
             {
                 IfVersion = IfVersionOf(request),
+                Label = (string?)request["label"],
                 Overwrite = (bool?)request["createOnly"] != true,
             });
+
+    private static Task SetLabelAsync(DocumentOperations scope, JsonNode request) =>
+        scope.SetLabelAsync(Text(request, "container"), Text(request, "name"), (string?)request["label"]);
+
+    private static JsonArray Stamp(string? label, Author? author) =>
+        new(label ?? "", author?.Id ?? "", author?.Name ?? "");
+
+    private static string MessageOf(PhoenixmlDbException error) => error.Message
+        + (error.Metadata.TryGetValue("token", out string? reason) ? $" [token: {reason}]" : "")
+        + (error.InnerException is { } cause ? $" [cause: {cause.Message}]" : "");
+
+    private static Func<CancellationToken, ValueTask<string>> TokenSource(JsonNode tokens)
+    {
+        var left = new ConcurrentQueue<string>(tokens.Deserialize<string[]>()!);
+        return async _ =>
+        {
+            await Task.Yield();
+            return left.TryDequeue(out string? token) ? token : throw new IOException("no tokens are left");
+        };
+    }
 
     private static async Task AddAsync(DistributedTransaction txn, JsonNode step)
     {
@@ -63,6 +85,7 @@ internal sealed class Driver
             {
                 "put" => PutAsync(txn, step),
                 "patch" => PatchAsync(txn, step),
+                "setLabel" => SetLabelAsync(txn, step),
                 "update" => txn.ExecuteAsync(Text(step, "query")),
                 "add" => AddAsync(txn, step),
                 string op => throw new ArgumentException($"unknown step {op}"),
@@ -75,39 +98,80 @@ internal sealed class Driver
         var reply = new JsonObject { ["id"] = (long)request["id"]! };
         try
         {
-            await ExecuteAsync(request, reply);
+            if (Text(request, "op") == "connect")
+            {
+                Connect(request);
+            }
+            else
+            {
+                using PhoenixmlClusterClient? view =
+                    (string?)request["token"] is { } token ? Client.WithToken(token) : null;
+                await ExecuteAsync(view ?? Client, request, reply);
+            }
         }
         catch (Exception error)
         {
             reply["error"] = error is PhoenixmlDbException known
-                ? new JsonObject { ["code"] = known.Code, ["message"] = known.Message }
+                ? new JsonObject { ["code"] = known.Code, ["message"] = MessageOf(known) }
                 : new JsonObject { ["code"] = error.GetType().Name, ["message"] = error.ToString() };
         }
 
         Console.WriteLine(reply.ToJsonString());
     }
 
-    private async Task ExecuteAsync(JsonNode request, JsonObject reply)
+    private static async Task ExecuteAsync(PhoenixmlClusterClient client, JsonNode request, JsonObject reply)
     {
         bool isSnapshot = (bool?)request["snapshot"] == true;
         var settings = new TransactionOptions { ShardKey = (string?)request["shardKey"] };
         settings = isSnapshot ? settings with { IsolationLevel = IsolationLevel.Snapshot } : settings;
         switch (Text(request, "op"))
         {
-            case "connect":
-                Connect(request);
+            case "whoami":
+                Caller caller = await client.WhoAmIAsync();
+                reply["user"] = caller.User;
+                reply["name"] = caller.Name ?? "";
+                reply["groups"] = JsonSerializer.SerializeToNode(caller.Groups);
+                break;
+            case "addLabels":
+                ContainerInfo labeled = await client.UpdateContainerAsync(
+                    Text(request, "container"), new() { AddLabels = request["labels"].Deserialize<string[]>()! });
+                reply["labels"] = JsonSerializer.SerializeToNode(labeled.Labels);
+                break;
+            case "setLabel":
+                await SetLabelAsync(client, request);
+                break;
+            case "putMany":
+                await client.PutDocumentsAsync(Text(request, "container"), request["documents"]!.AsArray().Select(it =>
+                    new NewDocument(Text(it!, "name"), Text(it!, "content")) { Label = (string?)it!["label"] }));
+                break;
+            case "info":
+                DocumentInfo read =
+                    await client.GetDocumentInfoAsync(Text(request, "container"), Text(request, "name"));
+                reply["stamp"] = Stamp(read.Label, read.Author);
+                break;
+            case "history":
+                reply["stamps"] = new JsonArray(await client
+                    .ListVersionsAsync(Text(request, "container"), Text(request, "name"))
+                    .Select(JsonNode? (it) => Stamp(it.Label, it.Author))
+                    .ToArrayAsync());
+                break;
+            case "changes":
+                ChangeFeed feed = await client.WatchAsync(
+                    Text(request, "container"), new() { SinceTimestamp = ulong.Parse(Text(request, "since")) });
+                ChangeEvent change = await feed.FirstAsync();
+                reply["stamp"] = Stamp(change.Label, change.Author);
                 break;
             case "createContainer":
-                await Client.OpenOrCreateContainerAsync(Text(request, "container"));
+                await client.OpenOrCreateContainerAsync(Text(request, "container"));
                 break;
             case "put":
-                reply["version"] = (await PutAsync(Client, request)).Version.ToString();
+                reply["version"] = (await PutAsync(client, request)).Version.ToString();
                 break;
             case "patch":
-                reply["version"] = (await PatchAsync(Client, request)).Version.ToString();
+                reply["version"] = (await PatchAsync(client, request)).Version.ToString();
                 break;
             case "get":
-                Document document = await Client.GetDocumentAsync(
+                Document document = await client.GetDocumentAsync(
                     Text(request, "container"),
                     Text(request, "name"),
                     new ReadOptions { Consistency = ConsistencyOf(request) });
@@ -116,10 +180,10 @@ internal sealed class Driver
                 reply["version"] = document.Version.ToString();
                 break;
             case "delete":
-                await Client.DeleteDocumentAsync(Text(request, "container"), Text(request, "name"));
+                await client.DeleteDocumentAsync(Text(request, "container"), Text(request, "name"));
                 break;
             case "query":
-                QueryResult items = await Client.QueryAsync(Text(request, "query"), new QueryOptions
+                QueryResult items = await client.QueryAsync(Text(request, "query"), new QueryOptions
                 {
                     Consistency = ConsistencyOf(request),
                     DefaultContainer = (string?)request["container"],
@@ -129,27 +193,27 @@ internal sealed class Driver
                 reply["stale"] = items.Summary.Staleness is not null;
                 break;
             case "csv":
-                await Client.QueryCsvAsync(Text(request, "query"));
+                await client.QueryCsvAsync(Text(request, "query"));
                 break;
             case "stream":
-                await Client.QueryStreamAsync(Text(request, "query")).ToListAsync();
+                await client.QueryStreamAsync(Text(request, "query")).ToListAsync();
                 break;
             case "exists":
-                await Client.DocumentExistsAsync(Text(request, "container"), Text(request, "name"));
+                await client.DocumentExistsAsync(Text(request, "container"), Text(request, "name"));
                 break;
             case "open":
-                await Client.OpenDocumentAsync(Text(request, "container"), Text(request, "name"));
+                await client.OpenDocumentAsync(Text(request, "container"), Text(request, "name"));
                 break;
             case "list":
-                await Client.ListDocumentsAsync(Text(request, "container")).ToListAsync();
+                await client.ListDocumentsAsync(Text(request, "container")).ToListAsync();
                 break;
             case "revert":
                 ulong version = ulong.Parse(Text(request, "version"));
-                await Client.RevertDocumentAsync(
+                await client.RevertDocumentAsync(
                     Text(request, "container"), Text(request, "name"), version, IfVersionOf(request));
                 break;
             case "expire":
-                ContainerInfo info = await Client.UpdateContainerAsync(Text(request, "container"), new()
+                ContainerInfo info = await client.UpdateContainerAsync(Text(request, "container"), new()
                 {
                     ExpireAfter = TimeSpan.FromMilliseconds((long)request["afterMs"]!),
                     Confirm = (bool?)request["confirm"] == true,
@@ -157,11 +221,11 @@ internal sealed class Driver
                 reply["afterMs"] = info.ExpireAfter?.TotalMilliseconds;
                 break;
             case "update":
-                reply["items"] = TextsOf(await Client.ExecuteAsync(
+                reply["items"] = TextsOf(await client.ExecuteAsync(
                     Text(request, "query"), isSnapshot ? new() { IsolationLevel = IsolationLevel.Snapshot } : null));
                 break;
             case "transaction" when Text(request, "form") == "manual":
-                await using (DistributedTransaction manual = await Client.BeginDistributedTransactionAsync(settings))
+                await using (DistributedTransaction manual = await client.BeginDistributedTransactionAsync(settings))
                 {
                     await RunStepsAsync(manual, request["steps"]!.AsArray());
                     await manual.CommitAsync();
@@ -169,13 +233,13 @@ internal sealed class Driver
 
                 break;
             case "transaction" when Text(request, "form") == "other callback":
-                await Client.RunTransactionAsync(txn => RunStepsAsync(txn, request["steps"]!.AsArray()), settings);
+                await client.RunTransactionAsync(txn => RunStepsAsync(txn, request["steps"]!.AsArray()), settings);
                 break;
             case "transaction":
-                await Client.RunTransactionAsync(txn => RunStepsAsync(txn, request["steps"]!.AsArray()), settings);
+                await client.RunTransactionAsync(txn => RunStepsAsync(txn, request["steps"]!.AsArray()), settings);
                 break;
             case "deploy":
-                DeploymentResult deployment = await Client.DeployAsync(
+                DeploymentResult deployment = await client.DeployAsync(
                     Text(request, "folder"), new DeployOptions { Name = (string?)request["name"] });
                 reply["application"] = deployment.Application;
                 reply["skipped"] = JsonSerializer.SerializeToNode(deployment.Skipped.Keys);
@@ -192,6 +256,7 @@ internal sealed class Driver
         _client = new PhoenixmlClusterClient(options with
         {
             Discovery = (bool?)request["discovery"],
+            TokenCallback = request["tokens"] is { } tokens ? TokenSource(tokens) : null,
             RequestTimeout = (long?)request["timeoutMs"] is { } ms
                 ? TimeSpan.FromMilliseconds(ms)
                 : options.RequestTimeout,

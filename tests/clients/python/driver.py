@@ -4,6 +4,7 @@ import asyncio
 import json
 import sys
 import traceback
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from typing import Any
@@ -26,8 +27,34 @@ def connection_arguments(request: Message) -> tuple[str, phoenixmldb.ClientOptio
     return request.get("url") or request["connection"], options
 
 
+def token_source(tokens: list[str]) -> Callable[[], str]:
+    def next_token() -> str:
+        if not tokens:
+            raise RuntimeError("no tokens are left")
+        return tokens.pop(0)
+
+    return next_token
+
+
+def bulk_entries(request: Message) -> list[tuple[str, str, None, None, str | None]]:
+    return [(it["name"], it["content"], None, None, it.get("label")) for it in request["documents"]]
+
+
+def stamp(version: phoenixmldb.DocumentInfo | phoenixmldb.DocumentVersion) -> list[str]:
+    author = version.author
+    return [version.label or "", author.id if author else "", (author and author.name) or ""]
+
+
+def identity(caller: phoenixmldb.Caller) -> Message:
+    return {"user": caller.user, "name": caller.name or "", "groups": caller.groups}
+
+
 def if_version(request: Message) -> int | None:
     return 0 if request.get("createOnly") else int(request["ifVersion"]) if "ifVersion" in request else None
+
+
+def put_options(request: Message) -> Message:
+    return {"if_version": if_version(request), "label": request.get("label")}
 
 
 def read_options(request: Message) -> phoenixmldb.ReadOptions:
@@ -68,59 +95,83 @@ class BlockingDriver:
         return await asyncio.to_thread(self.run_in_thread, request)
 
     def run_in_thread(self, request: Message) -> Message:
+        if request["op"] == "connect":
+            nodes, options = connection_arguments(request)
+            if "tokens" in request:
+                options["token_callback"] = token_source(request["tokens"])
+            self.client = phoenixmldb.Client(nodes, **options)
+            return {}
+        if "token" not in request:
+            return self.execute(self.client, request)
+        with self.client.with_token(request["token"]) as view:
+            return self.execute(view, request)
+
+    def execute(self, client: phoenixmldb.Client, request: Message) -> Message:
         match request:
-            case {"op": "connect"}:
-                nodes, options = connection_arguments(request)
-                self.client = phoenixmldb.Client(nodes, **options)
+            case {"op": "whoami"}:
+                return identity(client.who_am_i())
+            case {"op": "addLabels", "container": container, "labels": labels}:
+                return {"labels": (client.update_container(container, add_labels=labels)).labels}
+            case {"op": "setLabel", "container": container, "name": name}:
+                client.container(container).set_label(name, request.get("label"))
+            case {"op": "putMany", "container": container}:
+                client.container(container).put_many(bulk_entries(request))
+            case {"op": "info", "container": container, "name": name}:
+                return {"stamp": stamp(client.container(container).info(name))}
+            case {"op": "history", "container": container, "name": name}:
+                return {"stamps": [stamp(version) for version in client.container(container).history(name)]}
+            case {"op": "changes", "container": container, "since": since}:
+                feed = client.container(container).watch(since=int(since))
+                return {"stamp": stamp(next(feed))}
             case {"op": "createContainer", "container": container}:
-                self.client.create_container(container, if_not_exists=True)
+                client.create_container(container, if_not_exists=True)
             case {"op": "put", "container": container, "name": name, "content": content}:
-                stored = self.client.container(container).put(name, content, if_version=if_version(request))
+                stored = client.container(container).put(name, content, **put_options(request))
                 return {"version": str(stored.version)}
             case {"op": "get", "container": container, "name": name}:
-                document = self.client.container(container).get(name, **read_options(request))
+                document = client.container(container).get(name, **read_options(request))
                 return described(document)
             case {"op": "delete", "container": container, "name": name}:
-                self.client.container(container).delete(name)
+                client.container(container).delete(name)
             case {"op": "query", "query": query}:
-                result = self.client.query(query, **query_options(request))
+                result = client.query(query, **query_options(request))
                 return {"items": result.texts(), "stale": is_stale(result.summary)}
             case {"op": "csv", "query": query}:
-                self.client.query_csv(query)
+                client.query_csv(query)
             case {"op": "stream", "query": query}:
-                with self.client.stream(query) as items:
+                with client.stream(query) as items:
                     list(items)
             case {"op": "exists", "container": container, "name": name}:
-                self.client.container(container).exists(name)
+                client.container(container).exists(name)
             case {"op": "open", "container": container, "name": name}:
-                with self.client.container(container).open(name):
+                with client.container(container).open(name):
                     pass
             case {"op": "list", "container": container}:
-                next(self.client.container(container).list(), None)
+                next(client.container(container).list(), None)
             case {"op": "revert", "container": container, "name": name, "version": version}:
-                self.client.container(container).revert(name, int(version), if_version=if_version(request))
+                client.container(container).revert(name, int(version), if_version=if_version(request))
             case {"op": "expire", "container": container, "afterMs": after_ms}:
                 confirm = request.get("confirm", False)
-                info = self.client.update_container(container, expire_after=after_ms * MS, confirm=confirm)
+                info = client.update_container(container, expire_after=after_ms * MS, confirm=confirm)
                 return {"afterMs": info.expire_after and info.expire_after // MS}
             case {"op": "update", "query": query}:
-                return {"items": self.client.update(query, **isolation(request)).texts()}
+                return {"items": client.update(query, **isolation(request)).texts()}
             case {"op": "patch", "container": container, "name": name, "content": content}:
-                patched = self.client.container(container).patch(name, content, if_version=if_version(request))
+                patched = client.container(container).patch(name, content, if_version=if_version(request))
                 return {"version": str(patched.version)}
             case {"op": "transaction", "steps": steps, "form": "manual"}:
-                with self.client.transaction(**transaction_options(request)) as transaction:
+                with client.transaction(**transaction_options(request)) as transaction:
                     self.run_steps(transaction, steps)
             case {"op": "transaction", "steps": steps, "form": "other callback"}:
-                self.client.run_transaction(
+                client.run_transaction(
                     lambda transaction: self.run_steps(transaction, steps), **transaction_options(request)
                 )
             case {"op": "transaction", "steps": steps}:
-                self.client.run_transaction(
+                client.run_transaction(
                     lambda transaction: self.run_steps(transaction, steps), **transaction_options(request)
                 )
             case {"op": "deploy", "folder": folder}:
-                deployment = self.client.deploy(folder, name=request.get("name"))
+                deployment = client.deploy(folder, name=request.get("name"))
                 return {"application": deployment.application, "skipped": list(deployment.skipped)}
             case _:
                 raise ValueError(request)
@@ -132,9 +183,11 @@ class BlockingDriver:
                 case {"op": "add", "container": container, "name": name, "amount": amount}:
                     transaction.put(container, name, added(transaction.get(container, name), amount))
                 case {"op": "put", "container": container, "name": name, "content": content}:
-                    transaction.put(container, name, content, if_version=if_version(step))
+                    transaction.put(container, name, content, **put_options(step))
                 case {"op": "patch", "container": container, "name": name, "content": content}:
                     transaction.patch(container, name, content)
+                case {"op": "setLabel", "container": container, "name": name}:
+                    transaction.set_label(container, name, step.get("label"))
                 case _:
                     transaction.update(step["query"])
 
@@ -143,60 +196,85 @@ class AsyncioDriver:
     client: phoenixmldb.AsyncClient
 
     async def run(self, request: Message) -> Message:
+        if request["op"] == "connect":
+            nodes, options = connection_arguments(request)
+            if "tokens" in request:
+                next_token = token_source(request["tokens"])
+                options["token_callback"] = lambda: asyncio.to_thread(next_token)
+            self.client = phoenixmldb.AsyncClient(nodes, **options)
+            return {}
+        if "token" not in request:
+            return await self.execute(self.client, request)
+        async with self.client.with_token(request["token"]) as view:
+            return await self.execute(view, request)
+
+    async def execute(self, client: phoenixmldb.AsyncClient, request: Message) -> Message:
         match request:
-            case {"op": "connect"}:
-                nodes, options = connection_arguments(request)
-                self.client = phoenixmldb.AsyncClient(nodes, **options)
+            case {"op": "whoami"}:
+                return identity(await client.who_am_i())
+            case {"op": "addLabels", "container": container, "labels": labels}:
+                return {"labels": (await client.update_container(container, add_labels=labels)).labels}
+            case {"op": "setLabel", "container": container, "name": name}:
+                await client.container(container).set_label(name, request.get("label"))
+            case {"op": "putMany", "container": container}:
+                await client.container(container).put_many(bulk_entries(request))
+            case {"op": "info", "container": container, "name": name}:
+                return {"stamp": stamp(await client.container(container).info(name))}
+            case {"op": "history", "container": container, "name": name}:
+                return {"stamps": [stamp(version) async for version in client.container(container).history(name)]}
+            case {"op": "changes", "container": container, "since": since}:
+                feed = await client.container(container).watch(since=int(since))
+                return {"stamp": stamp(await anext(feed))}
             case {"op": "createContainer", "container": container}:
-                await self.client.create_container(container, if_not_exists=True)
+                await client.create_container(container, if_not_exists=True)
             case {"op": "put", "container": container, "name": name, "content": content}:
-                stored = await self.client.container(container).put(name, content, if_version=if_version(request))
+                stored = await client.container(container).put(name, content, **put_options(request))
                 return {"version": str(stored.version)}
             case {"op": "get", "container": container, "name": name}:
-                document = await self.client.container(container).get(name, **read_options(request))
+                document = await client.container(container).get(name, **read_options(request))
                 return described(document)
             case {"op": "delete", "container": container, "name": name}:
-                await self.client.container(container).delete(name)
+                await client.container(container).delete(name)
             case {"op": "query", "query": query}:
-                result = await self.client.query(query, **query_options(request))
+                result = await client.query(query, **query_options(request))
                 return {"items": result.texts(), "stale": is_stale(result.summary)}
             case {"op": "csv", "query": query}:
-                await self.client.query_csv(query)
+                await client.query_csv(query)
             case {"op": "stream", "query": query}:
-                async with self.client.stream(query) as items:
+                async with client.stream(query) as items:
                     async for _ in items:
                         pass
             case {"op": "exists", "container": container, "name": name}:
-                await self.client.container(container).exists(name)
+                await client.container(container).exists(name)
             case {"op": "open", "container": container, "name": name}:
-                async with self.client.container(container).open(name):
+                async with client.container(container).open(name):
                     pass
             case {"op": "list", "container": container}:
-                await anext(self.client.container(container).list(), None)
+                await anext(client.container(container).list(), None)
             case {"op": "revert", "container": container, "name": name, "version": version}:
-                await self.client.container(container).revert(name, int(version), if_version=if_version(request))
+                await client.container(container).revert(name, int(version), if_version=if_version(request))
             case {"op": "expire", "container": container, "afterMs": after_ms}:
                 confirm = request.get("confirm", False)
-                info = await self.client.update_container(container, expire_after=after_ms * MS, confirm=confirm)
+                info = await client.update_container(container, expire_after=after_ms * MS, confirm=confirm)
                 return {"afterMs": info.expire_after and info.expire_after // MS}
             case {"op": "update", "query": query}:
-                return {"items": (await self.client.update(query, **isolation(request))).texts()}
+                return {"items": (await client.update(query, **isolation(request))).texts()}
             case {"op": "patch", "container": container, "name": name, "content": content}:
-                patched = await self.client.container(container).patch(name, content, if_version=if_version(request))
+                patched = await client.container(container).patch(name, content, if_version=if_version(request))
                 return {"version": str(patched.version)}
             case {"op": "transaction", "steps": steps, "form": "manual"}:
-                async with self.client.transaction(**transaction_options(request)) as transaction:
+                async with client.transaction(**transaction_options(request)) as transaction:
                     await self.run_steps(transaction, steps)
             case {"op": "transaction", "steps": steps, "form": "other callback"}:
-                await self.client.run_transaction(
+                await client.run_transaction(
                     lambda transaction: self.run_steps(transaction, steps), **transaction_options(request)
                 )
             case {"op": "transaction", "steps": steps}:
-                await self.client.run_transaction(
+                await client.run_transaction(
                     lambda transaction: self.run_steps(transaction, steps), **transaction_options(request)
                 )
             case {"op": "deploy", "folder": folder}:
-                deployment = await self.client.deploy(folder, name=request.get("name"))
+                deployment = await client.deploy(folder, name=request.get("name"))
                 return {"application": deployment.application, "skipped": list(deployment.skipped)}
             case _:
                 raise ValueError(request)
@@ -208,9 +286,11 @@ class AsyncioDriver:
                 case {"op": "add", "container": container, "name": name, "amount": amount}:
                     await transaction.put(container, name, added(await transaction.get(container, name), amount))
                 case {"op": "put", "container": container, "name": name, "content": content}:
-                    await transaction.put(container, name, content, if_version=if_version(step))
+                    await transaction.put(container, name, content, **put_options(step))
                 case {"op": "patch", "container": container, "name": name, "content": content}:
                     await transaction.patch(container, name, content)
+                case {"op": "setLabel", "container": container, "name": name}:
+                    await transaction.set_label(container, name, step.get("label"))
                 case _:
                     await transaction.update(step["query"])
 
@@ -219,7 +299,9 @@ async def reply(driver: BlockingDriver | AsyncioDriver, request: Message) -> Non
     try:
         outcome = await driver.run(request)
     except phoenixmldb.PhoenixmlError as error:
-        outcome = {"error": {"code": error.code, "message": str(error)}}
+        reason = f" [token: {error.metadata['token']}]" if "token" in error.metadata else ""
+        cause = f" [cause: {error.__cause__}]" if error.__cause__ else ""
+        outcome = {"error": {"code": error.code, "message": f"{error}{reason}{cause}"}}
     except Exception:
         outcome = {"error": {"code": "UNEXPECTED_EXCEPTION", "message": traceback.format_exc()}}
     print(json.dumps({"id": request["id"], **outcome}), flush=True)

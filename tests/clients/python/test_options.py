@@ -1,8 +1,10 @@
 """Configuration. These clients are never called, except where a test provides the nodes."""
 
+import asyncio
 import base64
 import inspect
 import os
+import pickle
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, assert_type
@@ -66,6 +68,8 @@ def test_addresses_are_read_as_people_write_them(given: str | list[str], expecte
         ("a", {"user": "anna", "password": "s3cret"}, "not encrypted"),
         ("http://a", {"tls": True}, "cannot be combined"),
         ("localhost", {"api_key": "s3cret\nkey"}, "API key"),
+        ("localhost", {"token_callback": "s3cret"}, "must be a function"),
+        ("localhost", {"token_callback": asyncio.sleep}, "use AsyncClient"),
         ("a", {"tls_ca": "/missing/ca.crt"}, "/missing/ca.crt"),
         ("a", {"timeout": 30_000}, "seconds"),
         ("a", {"timeout": "5s"}, "timeout must be a number of seconds"),
@@ -91,6 +95,26 @@ def test_plain_passwords_are_not_sent_to_discovered_nodes(nodes: ScriptedNodes) 
         assert client.nodes == nodes.addresses[:2]
 
 
+def test_a_pickled_view_has_its_token_and_no_other_credentials(nodes: ScriptedNodes) -> None:
+    with Client(nodes.addresses[0], api_key="s3cret") as client:
+        view = client.with_token("other").with_token("passed-on")
+        pickled = pickle.dumps(view)
+    assert "passed-on" not in repr(view)
+    assert b"s3cret" not in pickled
+    assert login_sent(pickle.loads(pickled), nodes) == "passed-on"
+
+
+def test_a_view_does_not_expose_its_token_to_nodes_that_its_client_has_discovered(nodes: ScriptedNodes) -> None:
+    exposed = nodes.addresses[2].replace("127.0.0.1", "0.0.0.0")
+    nodes.advertised = [nodes.addresses[1], exposed]
+    with Client(nodes.addresses[0]) as client:
+        client.query("1")
+        assert exposed in client.nodes
+        view = client.with_token("token")
+        view.query("1")
+        assert view.nodes == nodes.addresses[:2]
+
+
 def test_the_environment_overrides_the_context(
     contexts: Path, nodes: ScriptedNodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -104,6 +128,7 @@ def test_the_environment_overrides_the_context(
     )
     assert login_sent(Client(), nodes) == "anna:saved"
     assert login_sent(Client(api_key="given"), nodes) == "given"
+    assert login_sent(Client(token_callback=lambda: "asked"), nodes) == "asked"
 
     monkeypatch.setenv("PHOENIXMLDB_CONTEXT", "b")
     assert Client().nodes == ["b:1"]

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from harness import Cluster, Driver, DriverError, ScriptedNodes
+from harness.http_server import Request, Response
 
 MISSING = {"container": "c", "name": "a.xml", "content": "<a/>", "ifVersion": "0"}
 CREATIONS: dict[str, dict[str, Any]] = {
@@ -14,9 +15,18 @@ CREATIONS: dict[str, dict[str, Any]] = {
 }
 
 
+class NodesWithHistory(ScriptedNodes):
+    """The revert of a deleted document looks up the label of its deletion."""
+
+    def _perform(self, answer: str, node: int, route: str, request: Request) -> Response | None:
+        if "/history/" in request.target:
+            return Response(200, {"Content-Type": "application/json"}, b'{"versions": [], "more": false}')
+        return super()._perform(answer, node, route, request)
+
+
 @pytest.mark.parametrize("op", CREATIONS)
 def test_every_attempt_to_create_has_the_standard_condition(driver: Driver, op: str) -> None:
-    with ScriptedNodes({"put": ["drop", "ok"]}) as nodes:
+    with NodesWithHistory({"put": ["drop", "ok"]}) as nodes:
         driver.call("connect", connection=f"Host={','.join(nodes.addresses)}")
         driver.call(op, **CREATIONS[op])
     puts = [received.request.headers for received in nodes.received if received.route == "put"]

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Net.Http.Headers;
 using System.Runtime.CompilerServices;
 
 namespace PhoenixmlDb.Cluster;
@@ -33,8 +34,8 @@ internal sealed record Request(HttpMethod Method, string Target)
     /// <summary>Whether the request belongs to an open transaction.</summary>
     public bool IsInTransaction { get; init; }
 
-    /// <summary>Whether the request is sent without credentials.</summary>
-    public bool IsAnonymous { get; init; }
+    /// <summary>The credentials of one attempt.</summary>
+    public AuthenticationHeaderValue? Authorization { get; init; }
 
     /// <summary>Whether the request reads documents, and is therefore strong by default.</summary>
     public bool ReadsDocuments { get; init; }

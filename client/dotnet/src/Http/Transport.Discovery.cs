@@ -1,3 +1,4 @@
+using System.Net.Http.Headers;
 using System.Text.Json;
 
 namespace PhoenixmlDb.Cluster;
@@ -13,7 +14,7 @@ internal sealed partial class Transport
     /// <summary>Verifying an address must leave time to try another node.</summary>
     private static readonly TimeSpan VerificationTimeout = TimeSpan.FromSeconds(5);
 
-    private static readonly Request HealthRequest = new(HttpMethod.Get, "/health") { IsAnonymous = true };
+    private static readonly Request HealthRequest = new(HttpMethod.Get, "/health");
     private static readonly Request TopologyRequest = new(HttpMethod.Get, "/v1/topology");
 
     /// <summary>Returns null for a value that cannot be sent back in a header.</summary>
@@ -70,17 +71,19 @@ internal sealed partial class Transport
         };
     }
 
-    private Task DiscoverIfDueAsync(Node node, CancellationToken deadline) =>
-        Pool.ClaimDiscovery() ? WaitAsync(DiscoverAsync(node), DiscoveryWait, deadline) : Task.CompletedTask;
+    private Task DiscoverIfDueAsync(Node node, AuthenticationHeaderValue? authorization, CancellationToken deadline) =>
+        Pool.ClaimDiscovery()
+            ? WaitAsync(DiscoverAsync(node, authorization), DiscoveryWait, deadline)
+            : Task.CompletedTask;
 
-    private async Task DiscoverAsync(Node node)
+    private async Task DiscoverAsync(Node node, AuthenticationHeaderValue? authorization)
     {
         using var limit = new CancellationTokenSource(Options.ConnectTimeout);
         using var content = new AttemptContent(Body.Empty);
         try
         {
-            using HttpRequestMessage message =
-                Message(node, TopologyRequest.WithHeader(ClusterHeader, Pool.Incarnation), content);
+            Request request = TopologyRequest.WithHeader(ClusterHeader, Pool.Incarnation);
+            using HttpRequestMessage message = Message(node, request with { Authorization = authorization }, content);
             Topology topology =
                 await ExchangeAsync(node, message, ReadTopologyAsync, slot: null, listsRejections: false, limit.Token)
                     .ConfigureAwait(false);

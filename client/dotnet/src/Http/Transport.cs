@@ -26,6 +26,9 @@ internal sealed partial class Transport : IDisposable
     private readonly HttpMessageInvoker _http;
     private readonly AuthenticationHeaderValue? _authorization;
 
+    /// <summary>A client without credentials may discover nodes that must get no token, so views have a pool.</summary>
+    private readonly NodePool _viewPool;
+
     /// <summary>Whether a proxy may deliver a request to one node, and return the response of another.</summary>
     private volatile bool _isProxied;
 
@@ -33,7 +36,8 @@ internal sealed partial class Transport : IDisposable
     {
         options.Validate();
         Options = options;
-        Pool = new NodePool(options, TimeProvider.System, Random.Shared);
+        Pool = new NodePool(options, options.HasCredentials, TimeProvider.System, Random.Shared);
+        _viewPool = new NodePool(options, carriesCredentials: true, TimeProvider.System, Random.Shared);
         _isProxied = options.Nodes.Any(Node.IsUrl);
         _authorization = options switch
         {
@@ -59,11 +63,28 @@ internal sealed partial class Transport : IDisposable
         _http = new HttpMessageInvoker(handler);
     }
 
+    /// <summary>Creates a view, which uses the connections of another transport with its own token.</summary>
+    public Transport(Transport owner, string token)
+    {
+        Options = owner.Options with { Username = null, Password = null, ApiKey = null, TokenCallback = null };
+        Pool = _viewPool = owner._viewPool;
+        _http = owner._http;
+        _isProxied = owner._isProxied;
+        _authorization = Bearer(token);
+    }
+
     public ClusterClientOptions Options { get; }
 
     public NodePool Pool { get; }
 
-    public void Dispose() => _http.Dispose();
+    /// <summary>Does nothing on a view.</summary>
+    public void Dispose()
+    {
+        if (Pool != _viewPool)
+        {
+            _http.Dispose();
+        }
+    }
 
     public async Task<T> SendAsync<T>(Request request, ResponseReader<T> read, CancellationToken cancellationToken)
     {
@@ -95,6 +116,19 @@ internal sealed partial class Transport : IDisposable
         while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();
+            AuthenticationHeaderValue? authorization;
+            try
+            {
+                authorization = Options.TokenCallback is { } callback
+                    ? Bearer(await callback(deadline.Token).ConfigureAwait(false))
+                    : _authorization;
+            }
+            catch (Exception error)
+            {
+                cancellationToken.ThrowIfCancellationRequested();
+                throw state.WithoutToken(error);
+            }
+
             Choice choice = Pool.Pick(preferred, state.WasTried, state.Avoids);
             Node node = choice.Node;
             TimeSpan healthTimeout = request.Body.IsLarge
@@ -104,7 +138,7 @@ internal sealed partial class Transport : IDisposable
                 await CheckAsync(choice, state.Suspects(node), healthTimeout, deadline.Token).ConfigureAwait(false);
             if (failure is null)
             {
-                Request attempt = request
+                Request attempt = (request with { Authorization = authorization })
                     .WithHeader(ClusterHeader, incarnation)
                     .WithHeader("Phoenixml-Write-Id", ticket is null ? null : ticket.WriteId() + idSuffix);
                 (T? value, failure) =
@@ -112,7 +146,7 @@ internal sealed partial class Transport : IDisposable
                 if (failure is null)
                 {
                     Pool.Answered(node);
-                    await DiscoverIfDueAsync(node, deadline.Token).ConfigureAwait(false);
+                    await DiscoverIfDueAsync(node, authorization, deadline.Token).ConfigureAwait(false);
                     return value!;
                 }
             }
@@ -124,7 +158,7 @@ internal sealed partial class Transport : IDisposable
                 Pool.Answered(node);
                 if (!failure.Problem.PreventsDiscovery)
                 {
-                    await DiscoverIfDueAsync(node, deadline.Token).ConfigureAwait(false);
+                    await DiscoverIfDueAsync(node, authorization, deadline.Token).ConfigureAwait(false);
                 }
             }
             else if (!failure.IsForeign && !deadline.IsCancellationRequested)
@@ -164,6 +198,12 @@ internal sealed partial class Transport : IDisposable
     /// <summary>Whether the exception means that a response was lost, cut off or garbled.</summary>
     public static bool IsLost(Exception error) =>
         error is HttpRequestException or IOException or OperationCanceledException || Json.IsMalformed(error);
+
+    private static AuthenticationHeaderValue Bearer(string? token) =>
+        token?.Trim() is [_, ..] trimmed && !trimmed.AsSpan().ContainsAnyExceptInRange('!', '~')
+            ? new("Bearer", trimmed)
+            : throw new ArgumentException(
+                "the token must be a non-empty string of printable ASCII characters without spaces", nameof(token));
 
     /// <summary>Waits until the task ends in any way, and returns false if the wait ends first.</summary>
     private static async Task<bool> WaitAsync(Task task, TimeSpan limit, CancellationToken cancellationToken)
@@ -217,17 +257,16 @@ internal sealed partial class Transport : IDisposable
 
     private HttpRequestMessage Message(Node node, Request request, HttpContent content)
     {
-        AuthenticationHeaderValue? authorization = request.IsAnonymous ? null : _authorization;
-        if (authorization is not null && !node.IsEncrypted && !node.IsLoopback && !Options.AllowPlainPasswords)
+        if (request.Authorization is not null && !node.IsEncrypted && !node.IsLoopback && !Options.AllowPlainPasswords)
         {
             throw PhoenixmlDbException.From(new Problem(
                 "UNAUTHENTICATED",
-                $"the connection to {node.Address} is not encrypted, so no password or API key was sent",
+                $"the connection to {node.Address} is not encrypted, so no credentials were sent",
                 "set UseTls or TlsCa, or AllowPlainPasswords on a trusted network"));
         }
 
         var message = new HttpRequestMessage(request.Method, node.Url + request.AttemptTarget) { Content = content };
-        message.Headers.Authorization = authorization;
+        message.Headers.Authorization = request.Authorization;
         message.Headers.ExpectContinue = request.Body.IsLarge ? true : null;
         message.Headers.TryAddWithoutValidation("Accept-Encoding", "identity");
         foreach ((string name, string value) in request.Headers)

@@ -8,7 +8,7 @@ public enum ChangeKind
     /// <summary>The document was created, or its content or metadata was replaced.</summary>
     Put,
 
-    /// <summary>The document was deleted, moved away or expired.</summary>
+    /// <summary>The document was deleted, moved away or expired, or has got a label that the user lacks.</summary>
     Delete,
 }
 
@@ -60,6 +60,12 @@ public record DocumentVersion(
     /// <summary>Whether the container's expiry deleted the document.</summary>
     public bool Expired { get; init; }
 
+    /// <summary>The label, or null. A delete has the label of the deleted version.</summary>
+    public string? Label { get; init; }
+
+    /// <summary>Who made the change, or null.</summary>
+    public Author? Author { get; init; }
+
     internal static DocumentVersion From(JsonElement json) => new(
         json.Text("type") == "delete" ? ChangeKind.Delete : ChangeKind.Put,
         json.Text("name"),
@@ -70,6 +76,8 @@ public record DocumentVersion(
         json.Optional("mediaType")?.GetString())
     {
         Expired = json.Optional("expired")?.GetBoolean() ?? false,
+        Label = json.NonEmptyText("label"),
+        Author = Author.Of(json),
     };
 }
 

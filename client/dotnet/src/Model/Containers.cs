@@ -37,6 +37,9 @@ public sealed record ContainerSettings : ContainerRules
     /// <summary>Documents that have not changed for this long are deleted, including existing ones.</summary>
     public TimeSpan? ExpireAfter { get; init; }
 
+    /// <summary>Labels that the container's documents may have from now on. They cannot be removed.</summary>
+    public IReadOnlyList<string> AddLabels { get; init; } = [];
+
     /// <summary>Applies the changes even if they delete existing documents or versions.</summary>
     public bool Confirm { get; init; }
 
@@ -44,6 +47,7 @@ public sealed record ContainerSettings : ContainerRules
     {
         ["historyMs"] = PeriodMs(History, nameof(History)),
         ["expireAfterMs"] = PeriodMs(ExpireAfter, nameof(ExpireAfter)),
+        ["addLabels"] = AddLabels.Count == 0 ? null : new JsonArray([.. AddLabels.Select(Json.String)]),
     }).WithoutNulls();
 
     private static long? PeriodMs(TimeSpan? period, string name) =>
@@ -79,6 +83,9 @@ public sealed record ContainerInfo(
     /// <summary>The other containers of that group that the caller may see.</summary>
     public IReadOnlyList<string> Colocated { get; init; } = [];
 
+    /// <summary>The labels that its documents may have.</summary>
+    public IReadOnlyList<string> Labels { get; init; } = [];
+
     internal static ContainerInfo From(JsonElement json) => new(
         json.Text("name"),
         json.Optional("shardKeyPath")?.GetString(),
@@ -92,6 +99,7 @@ public sealed record ContainerInfo(
         Compact = json.Optional("compact")?.GetBoolean() ?? false,
         PlacementGroup = json.Optional("placementGroup")?.GetString(),
         Colocated = json.Optional("colocated") is null ? [] : json.Texts("colocated"),
+        Labels = json.Optional("labels") is null ? [] : json.Texts("labels"),
     };
 }
 

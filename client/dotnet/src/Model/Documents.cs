@@ -34,7 +34,7 @@ public record ReadOptions
     public ulong? AtTimestamp { get; init; }
 }
 
-/// <summary>The conditions and metadata of a put.</summary>
+/// <summary>The conditions, metadata and label of a put.</summary>
 public sealed record PutOptions
 {
     /// <summary>Whether an existing document is replaced. The default is true.</summary>
@@ -45,6 +45,9 @@ public sealed record PutOptions
 
     /// <summary>Replaces the metadata of the document, with up to 12 KiB. By default it is kept.</summary>
     public IReadOnlyDictionary<string, string>? Metadata { get; init; }
+
+    /// <summary>One of the container's labels, or <see cref="Labels.None"/>. By default the label is kept.</summary>
+    public string? Label { get; init; }
 }
 
 /// <summary>The conditions of a delete.</summary>
@@ -77,6 +80,12 @@ public sealed record DocumentInfo(
     /// <summary>The media type of a binary document, or null for XML and JSON.</summary>
     public string? MediaType { get; init; }
 
+    /// <summary>The label. It is null for an unlabeled document, and after a put that keeps the label.</summary>
+    public string? Label { get; init; }
+
+    /// <summary>Who wrote this version. It is null after a put.</summary>
+    public Author? Author { get; init; }
+
     /// <summary>After a put: what the schemas found without rejecting the document.</summary>
     public IReadOnlyList<SchemaViolation> Warnings { get; init; } = [];
 
@@ -90,6 +99,8 @@ public sealed record DocumentInfo(
         json.GetProperty("shard").GetInt32())
     {
         MediaType = json.Optional("mediaType")?.GetString(),
+        Label = json.NonEmptyText("label"),
+        Author = Author.Of(json),
         Warnings = SchemaViolation.ListOf(json, "warnings"),
     };
 }
@@ -130,6 +141,9 @@ public sealed record NewDocument(string Name, string Content, IReadOnlyDictionar
     /// <summary>The media type of a document from <see cref="Binary"/>, whose content is in Base64.</summary>
     private string? MediaType { get; init; }
 
+    /// <summary>One of the container's labels, or <see cref="Labels.None"/>. By default the label is kept.</summary>
+    public string? Label { get; init; }
+
     /// <summary>Creates a binary document, with a media type such as <c>image/png</c>.</summary>
     public static NewDocument Binary(
         string name, ReadOnlySpan<byte> content, string mediaType, IReadOnlyDictionary<string, string>? metadata = null)
@@ -143,6 +157,7 @@ public sealed record NewDocument(string Name, string Content, IReadOnlyDictionar
         ["name"] = Json.String(Name),
         [MediaType is null ? "content" : "contentBase64"] = Json.String(Content),
         ["mediaType"] = Json.String(MediaType),
+        ["label"] = Labels.Member(Label),
         ["metadata"] = Metadata is null ? null : Json.Object(Metadata!),
     }.WithoutNulls();
 }

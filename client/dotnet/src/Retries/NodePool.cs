@@ -42,6 +42,7 @@ internal sealed class NodePool
     private readonly TimeProvider _time;
     private readonly Random _random;
     private readonly bool _discovers;
+    private readonly bool _carriesCredentials;
     private volatile string? _incarnation;
     private volatile Homes _homes = new();
     private bool _isOutdated;
@@ -53,9 +54,10 @@ internal sealed class NodePool
     private long _leadersLearnedAt;
     private long _routedRequests;
 
-    public NodePool(ClusterClientOptions options, TimeProvider time, Random random)
+    public NodePool(ClusterClientOptions options, bool carriesCredentials, TimeProvider time, Random random)
     {
         _options = options;
+        _carriesCredentials = carriesCredentials;
         _time = time;
         _random = random;
         _discovers = options.Discovery ?? !options.Nodes.Any(node => node is not null && Node.IsUrl(node));
@@ -155,8 +157,7 @@ internal sealed class NodePool
             }
 
             // AllowPlainPasswords covers only the hosts that the caller chose.
-            bool hasCredentials = _options.Password is not null || _options.ApiKey is not null;
-            if (!_discovers || (hasCredentials && !node.IsEncrypted && !node.IsLoopback))
+            if (!_discovers || (_carriesCredentials && !node.IsEncrypted && !node.IsLoopback))
             {
                 return null;
             }

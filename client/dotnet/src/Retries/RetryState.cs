@@ -188,11 +188,7 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
         bool mayBeApplied = _isOpen || (WasRelayed && isUnchecked && effect != Effect.None);
         if (mayBeApplied && answer?.Code != "OUTCOME_UNKNOWN" && !(answer is not null && Settles(answer)))
         {
-            var unknown = new Problem(
-                "OUTCOME_UNKNOWN",
-                $"the outcome of the request is unknown: {attempts}",
-                "check whether it was applied before you retry it");
-            return PhoenixmlDbException.From(unknown, answer is null ? _last.Cause : PhoenixmlDbException.From(answer));
+            return UnknownOutcome(attempts, answer is null ? _last.Cause : PhoenixmlDbException.From(answer));
         }
 
         Problem problem = answer ?? _outage ?? (_isExpired || _last.IsSilent
@@ -204,6 +200,22 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
                 $"no node reachable: {attempts}", "check that the nodes are running, and the address and TLS options"));
         return PhoenixmlDbException.From(problem, _last.Cause);
     }
+
+    /// <summary>The error that ends the call when the token callback has failed.</summary>
+    public PhoenixmlDbException WithoutToken(Exception cause)
+    {
+        string detail = $"the token callback failed, or returned an invalid token ({cause.GetType().Name})";
+        return _isOpen || (WasRelayed && effect != Effect.None)
+            ? UnknownOutcome(detail, cause)
+            : PhoenixmlDbException.From(new Problem("UNAUTHENTICATED", detail, "see the inner exception"), cause);
+    }
+
+    private static PhoenixmlDbException UnknownOutcome(string reason, Exception? cause) => PhoenixmlDbException.From(
+        new Problem(
+            "OUTCOME_UNKNOWN",
+            $"the outcome of the request is unknown: {reason}",
+            "check whether it was applied before you retry it"),
+        cause);
 
     /// <summary>Whether a read goes on at once: to a node that may have a quorum, or else as a stale read.</summary>
     private bool SeeksQuorum(Alternatives others)

@@ -6,6 +6,7 @@ from ._client import AsyncClient
 from ._container import AsyncContainer
 from ._content import Content
 from ._documents import AsyncDocumentReader, ReadOptions
+from ._labels import NO_LABEL
 from ._options import ClientOptions
 from ._queries import AsyncResultStream, QueryOptions, UpdateOptions
 from ._result import Result
@@ -40,6 +41,8 @@ from .errors import (
 )
 from .models import (
     Application,
+    Author,
+    Caller,
     ChangeEvent,
     ChangePage,
     ContainerInfo,
@@ -63,6 +66,7 @@ from .models import (
 )
 
 __all__ = [
+    "NO_LABEL",
     "AlreadyExists",
     "Application",
     "AsyncChangeFeed",
@@ -71,6 +75,8 @@ __all__ = [
     "AsyncDocumentReader",
     "AsyncResultStream",
     "AsyncTransaction",
+    "Author",
+    "Caller",
     "ChangeEvent",
     "ChangeFeed",
     "ChangePage",

@@ -1,5 +1,6 @@
 """The blocking API. Each class wraps its asyncio counterpart, which here runs on the blocking transport."""
 
+import copy
 import functools
 import inspect
 import io
@@ -163,6 +164,7 @@ class Container(_Wrapper[AsyncContainer]):
     revert = _blocking(AsyncContainer.revert)
     get_metadata = _blocking(AsyncContainer.get_metadata)
     set_metadata = _blocking(AsyncContainer.set_metadata)
+    set_label = _blocking(AsyncContainer.set_label)
     structure = _blocking(AsyncContainer.structure)
     indexes = _blocking(AsyncContainer.indexes)
     create_index = _blocking(AsyncContainer.create_index)
@@ -215,6 +217,7 @@ class Transaction(_Wrapper[AsyncTransaction]):
     delete = _blocking(AsyncTransaction.delete)
     get_metadata = _blocking(AsyncTransaction.get_metadata)
     set_metadata = _blocking(AsyncTransaction.set_metadata)
+    set_label = _blocking(AsyncTransaction.set_label)
     query = _blocking(AsyncTransaction.query)
     update = _blocking(AsyncTransaction.update)
 
@@ -253,6 +256,7 @@ class Client(_Wrapper[AsyncClient]):
     """
 
     close = _blocking(AsyncClient.close)
+    who_am_i = _blocking(AsyncClient.who_am_i)
     containers = _blocking(AsyncClient.containers)
     update_container = _blocking(AsyncClient.update_container)
     rename_container = _blocking(AsyncClient.rename_container)
@@ -278,6 +282,8 @@ class Client(_Wrapper[AsyncClient]):
     delete_module = _blocking(AsyncClient.delete_module)
 
     def __init__(self, nodes: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
+        if inspect.iscoroutinefunction(options.get("token_callback")):
+            raise TypeError("Client cannot call a coroutine function for its token; use AsyncClient")
         super().__init__(_BlockingCore(nodes, **options))
 
     def __repr__(self) -> str:
@@ -293,6 +299,16 @@ class Client(_Wrapper[AsyncClient]):
     def nodes(self) -> list[str]:
         """The addresses of the configured nodes, followed by the discovered ones."""
         return self._inner.nodes
+
+    def with_token(self, token: str) -> Self:
+        """Returns a view that shares this client's connections, and makes all of its calls with the given token.
+
+        Raises:
+            ValueError: The token cannot be sent in a header, or the connection is not encrypted.
+        """
+        view = copy.copy(self)
+        view._inner = self._inner.with_token(token)
+        return view
 
     def container(self, name: str) -> Container:
         """Returns a handle on a container, without checking that it exists."""

@@ -9,6 +9,7 @@ from typing import Any, TypeAlias
 
 from . import _charsets
 from . import _documents as documents
+from . import _labels as labels
 from . import _limits as limits
 from ._connection import Connection
 from ._content import Body, Content
@@ -31,6 +32,7 @@ Entry: TypeAlias = (
     tuple[str, Content]
     | tuple[str, Content, Mapping[str, str] | None]
     | tuple[str, Content, Mapping[str, str] | None, str | None]
+    | tuple[str, Content, Mapping[str, str] | None, str | None, str | None]
 )
 
 _DOCUMENTS_REJECTED = "DOCUMENTS_REJECTED"
@@ -38,7 +40,9 @@ _DOCUMENTS_REJECTED = "DOCUMENTS_REJECTED"
 _encode = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 
 
-def _line(name: str, body: Body, metadata: Mapping[str, str] | None, media_type: str | None) -> bytes:
+def _line(
+    name: str, body: Body, metadata: Mapping[str, str] | None, media_type: str | None, label: str | None
+) -> bytes:
     data = _charsets.encode(body.data, media_type) if media_type and isinstance(body.data, str) else body.data
     # Encoding the strings one by one is faster than encoding an object.
     if isinstance(data, bytes):
@@ -47,6 +51,8 @@ def _line(name: str, body: Body, metadata: Mapping[str, str] | None, media_type:
         content = f'"content":{_encode(data)}'
     if media_type is not None:
         content += f',"mediaType":{_encode(media_type)}'
+    if label is not None:
+        content += f',"label":{_encode(labels.member(label))}'
     optional = "" if metadata is None else f',"metadata":{_encode(dict(metadata))}'
     return f'{{"name":{_encode(name)},{content}{optional}}}\n'.encode()
 
@@ -82,18 +88,23 @@ class BulkLoad:
         self._stored = 0
         self._rejected: list[RejectedDocument] = []
 
-    async def run(self, entries: Iterable[Entry]) -> None:
+    async def run(self, entries: Iterable[Entry], default_label: str | None) -> None:
         transport = self._connection.transport
         try:
             for entry in entries:
-                if isinstance(entry, str) or len(entry) not in (2, 3, 4):
-                    raise TypeError("put_many takes a mapping, or tuples (name, content[, metadata[, media_type]])")
+                if isinstance(entry, str) or len(entry) not in (2, 3, 4, 5):
+                    form = "(name, content[, metadata[, media_type[, label]]])"
+                    raise TypeError(f"put_many takes a mapping, or tuples {form}")
                 # Concurrent requests have no order, but the last content given for a name must win.
                 if entry[0] in self._unconfirmed_names:
                     await self._drain()
+                label = entry[4] if len(entry) > 4 and entry[4] is not None else default_label
+                if label is not None:
+                    labels.checked(label)
                 body = await documents.load_body(transport, entry[0], entry[1])
                 metadata = entry[2] if len(entry) > 2 else None
-                await self._add(entry[0], body, metadata, entry[3] if len(entry) == 4 else None)
+                media_type = entry[3] if len(entry) > 3 else None
+                await self._add(entry[0], body, metadata, media_type, label)
             await self._drain()
         except PhoenixmlError as error:
             error.add_note("put_many is not atomic: some documents may have been stored. It is safe to run it again.")
@@ -116,16 +127,20 @@ class BulkLoad:
         error.__cause__ = first.error
         return error
 
-    async def _add(self, name: str, body: Body, metadata: Mapping[str, str] | None, media_type: str | None) -> None:
+    async def _add(
+        self, name: str, body: Body, metadata: Mapping[str, str] | None, media_type: str | None, label: str | None
+    ) -> None:
         if body.is_large:
             try:
-                info = await documents.put(self._connection, self._container, name, body, metadata, None, media_type)
+                info = await documents.put(
+                    self._connection, self._container, name, body, metadata, None, media_type, label
+                )
                 self._stored += 1
                 warn_of(info.warnings)
             except (InvalidArgument, InvalidDocument, TooLarge, UniqueViolation) as error:
                 self._rejected.append(_rejected(name, error))
             return
-        line = _line(name, body, metadata, media_type)
+        line = _line(name, body, metadata, media_type, label)
         self._batch.names.add(name)
         self._batch.lines.append(line)
         self._batch.size += len(line)

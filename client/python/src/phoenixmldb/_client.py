@@ -1,5 +1,6 @@
 """The asyncio client. The blocking client wraps it with another transport."""
 
+import copy
 import json
 import os
 from collections.abc import Awaitable, Callable, Sequence
@@ -37,6 +38,7 @@ from ._update import try_autocommit
 from .errors import PhoenixmlError, TransactionConflict, warn_of
 from .models import (
     Application,
+    Caller,
     ContainerInfo,
     DeletedContainer,
     Deployment,
@@ -45,6 +47,7 @@ from .models import (
     Module,
     ModuleChange,
     parse_application,
+    parse_caller,
     parse_container_info,
     parse_deleted_container,
     parse_deployment,
@@ -86,8 +89,22 @@ class AsyncClient:
         await self.close()
 
     async def close(self) -> None:
-        """Closes the client's connections."""
-        await self._connection.transport.close()
+        """Closes the client's connections. On a view from `with_token`, it does nothing."""
+        await self._connection.close()
+
+    def with_token(self, token: str) -> Self:
+        """Returns a view that shares this client's connections, and makes all of its calls with the given token.
+
+        Raises:
+            ValueError: The token cannot be sent in a header, or the connection is not encrypted.
+        """
+        view = copy.copy(self)
+        view._connection = self._connection.with_token(token)
+        return view
+
+    async def who_am_i(self) -> Caller:
+        """Returns the user that the client's credentials identify, and the user's permissions."""
+        return parse_caller(await self._connection.json(Request("GET", "/v1/whoami")))
 
     @property
     def nodes(self) -> list[str]:
@@ -142,13 +159,15 @@ class AsyncClient:
         *,
         history: timedelta | None = None,
         expire_after: timedelta | None = None,
+        add_labels: Sequence[str] = (),
         confirm: bool = False,
         **rules: Unpack[ContainerRules],
     ) -> ContainerInfo:
         """Changes the given settings of a container. ``timedelta(0)`` turns one off.
 
         ``history`` is how long earlier versions stay readable. Documents that have not changed for ``expire_after`` are
-        deleted, including existing ones. For schemas and default namespaces, see `ContainerRules`.
+        deleted, including existing ones. For schemas and default namespaces, see `ContainerRules`. ``add_labels``
+        defines labels that its documents may have from now on; they cannot be removed.
 
         Raises:
             PhoenixmlError: With the code ``REFUSED``: the change would delete existing documents or versions, and
@@ -159,16 +178,21 @@ class AsyncClient:
             members["historyMs"] = period_ms("history", history)
         if expire_after is not None:
             members["expireAfterMs"] = period_ms("expire_after", expire_after)
+        if added := [add_labels] if isinstance(add_labels, str) else list(add_labels):
+            members["addLabels"] = added
         headers = {"Content-Type": "application/merge-patch+json"}
         body = json.dumps(members).encode()
         request = Request("PATCH", container_path(name), Effect.CONTAINER_WRITE, {}, headers, body)
         try:
-            return parse_container_info(await self._connection.json(request))
+            info = parse_container_info(await self._connection.json(request))
         except PhoenixmlError as error:
             if not confirm or error.metadata.get("error_class") != "CONFIRMATION_REQUIRED":
                 raise
-        # Only a node that asks for the parameter accepts it.
-        return parse_container_info(await self._connection.json(request.with_parameters(confirm=True)))
+            # Only a node that asks for the parameter accepts it.
+            info = parse_container_info(await self._connection.json(request.with_parameters(confirm=True)))
+        if any(label.lower() not in info.labels for label in added):
+            raise PhoenixmlError("UNSUPPORTED", "the cluster did not add the labels", "upgrade all of its nodes")
+        return info
 
     async def rename_container(self, name: str, new_name: str) -> None:
         """Renames a container without moving its documents. Raises AlreadyExists if the new name is in use."""

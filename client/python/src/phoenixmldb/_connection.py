@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import functools
 import math
 import os
 import re
@@ -11,6 +12,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar
 
 from . import _limits as limits
+from . import _tokens as tokens
 from ._content import Upload
 from ._http import Exchange, Request, Response, Transport, json_object
 from ._leaders import Leaders
@@ -42,6 +44,12 @@ class _ProcessState:
     session: Session
     nodes: Nodes
     transport: Transport
+    view_nodes: Nodes
+
+    @functools.cached_property
+    def for_views(self) -> "_ProcessState":
+        """A client without credentials may discover nodes that must get no token, so its views have their own pool."""
+        return dataclasses.replace(self, nodes=self.view_nodes)
 
 
 class Connection:
@@ -49,8 +57,6 @@ class Connection:
         self.settings = settings
         self._new_transport = new_transport
         self._ssl_context = settings.ssl_context()
-        credentials = {"Authorization": settings.authorization} if settings.authorization else {}
-        self._own_headers = _ANONYMOUS_HEADERS | credentials
         self._is_proxied = settings.has_url
         self._last_state = self._new_state()
 
@@ -58,8 +64,8 @@ class Connection:
         return Connection, (self.settings, self._new_transport)
 
     def _new_state(self) -> _ProcessState:
-        transport = self._new_transport(self._ssl_context)
-        return _ProcessState(os.getpid(), Session(), Nodes(self.settings.addresses, self.settings.discovery), transport)
+        nodes, view_nodes = (Nodes(self.settings.addresses, self.settings.discovery) for _ in range(2))
+        return _ProcessState(os.getpid(), Session(), nodes, self._new_transport(self._ssl_context), view_nodes)
 
     @property
     def _state(self) -> _ProcessState:
@@ -73,6 +79,12 @@ class Connection:
 
     def addresses(self) -> list[Address]:
         return self._state.nodes.addresses()
+
+    def with_token(self, token: str) -> "Connection":
+        return _View(self, self.settings.with_token(token))
+
+    async def close(self) -> None:
+        await self.transport.close()
 
     async def json(self, request: Request) -> dict[str, Any]:
         return await self.call(request, Response.json)
@@ -125,17 +137,23 @@ class Connection:
 
         with (session or state.session).write() if is_numbered else contextlib.nullcontext() as write_id:
             while True:
+                try:
+                    own_headers = await self._own_headers()
+                except PhoenixmlError as error:
+                    raise retries.without_token(error) from error.__cause__
                 choice = state.nodes.pick(preferred, retries.tried, retries.avoided, time.monotonic())
                 node = choice.node
                 cause: PhoenixmlError | ConnectionFailure
                 connect_timeout_s = self.settings.connect_timeout_s * retries.connect_timeout_factor
                 try:
                     is_suspect = retries.suspects(str(node))
-                    headers = self._headers(await self._check(choice, is_suspect, deadline, connect_timeout_s))
+                    incarnation = await self._check(choice, is_suspect, deadline, connect_timeout_s)
+                    headers = _addressed(own_headers, incarnation)
                     if write_id:
                         headers["Phoenixml-Write-Id"] = write_id() + id_suffix
                     exchange = Exchange(node, request, headers, deadline, connect_timeout_s, homes)
-                    return await self._attempt(state, exchange, receive, timeout_s if keeps_response else None)
+                    idle_timeout_s = timeout_s if keeps_response else None
+                    return await self._attempt(state, exchange, own_headers, receive, idle_timeout_s)
                 except ConnectionFailure as failure:
                     if not isinstance(failure, ForeignNode):
                         state.nodes.failed(node, time.monotonic())
@@ -144,7 +162,7 @@ class Connection:
                 except PhoenixmlError as error:
                     state.nodes.answered(node)
                     if error.code not in _PREVENTS_DISCOVERY:
-                        await self._discover(state.nodes, node, deadline)
+                        await self._discover(state.nodes, node, own_headers, deadline)
                     if request.advise and (advice := request.advise(error)):
                         error.help = f"{advice}; otherwise, {error.help}" if error.help else advice
                     cause = error
@@ -172,17 +190,20 @@ class Connection:
     async def try_once(self, node: Address, request: Request) -> None:
         """Makes one short attempt whose failure does not matter."""
         if node in self.addresses():
-            headers = self._headers(self._state.nodes.incarnation)
             with contextlib.suppress(ConnectionFailure, PhoenixmlError):
+                headers = _addressed(await self._own_headers(), self._state.nodes.incarnation)
                 await self._fetch(node, request, headers, time.monotonic() + limits.BEST_EFFORT_TIMEOUT_S)
 
-    def _headers(self, incarnation: str) -> dict[str, str]:
-        return {**self._own_headers, _CLUSTER_HEADER: incarnation} if incarnation else self._own_headers.copy()
+    async def _own_headers(self) -> dict[str, str]:
+        if (given := self.settings.authorization) is None:
+            return _ANONYMOUS_HEADERS
+        return {**_ANONYMOUS_HEADERS, "Authorization": given if isinstance(given, str) else await tokens.ask(given)}
 
     async def _attempt(
         self,
         state: _ProcessState,
         exchange: Exchange,
+        own_headers: dict[str, str],
         receive: Callable[[Response], Awaitable[T]],
         idle_timeout_s: float | None,
     ) -> T:
@@ -193,7 +214,7 @@ class Connection:
             await self._accept(state.nodes, exchange, response)
             result = await receive(response)
             state.nodes.answered(exchange.node)
-            await self._discover(state.nodes, exchange.node, exchange.deadline)
+            await self._discover(state.nodes, exchange.node, own_headers, exchange.deadline)
             if idle_timeout_s is not None:
                 response.outlive_call(idle_timeout_s)
                 is_kept = True
@@ -259,13 +280,13 @@ class Connection:
         finally:
             response.close()
 
-    async def _discover(self, nodes: Nodes, node: Address, deadline: float) -> None:
+    async def _discover(self, nodes: Nodes, node: Address, own_headers: dict[str, str], deadline: float) -> None:
         now = time.monotonic()
         if now >= deadline or not nodes.claim_discovery(now):
             return
         deadline = min(deadline, now + limits.BEST_EFFORT_TIMEOUT_S)
         with contextlib.suppress(ConnectionFailure, PhoenixmlError):
-            topology = await self._fetch(node, _TOPOLOGY, self._headers(nodes.incarnation), deadline)
+            topology = await self._fetch(node, _TOPOLOGY, _addressed(own_headers, nodes.incarnation), deadline)
             incarnation = _incarnation(topology.get("incarnation"))
             members = [member["clientAddress"] for member in topology.get("nodes", ()) if member["data"]]
             if incarnation and members and nodes.identified(node, incarnation, time.monotonic()):
@@ -287,6 +308,27 @@ class Connection:
             return None
         self._state.nodes.add(address)
         return address
+
+
+class _View(Connection):
+    """Uses the sockets and write numbers of another connection with its own token. A pickled one is independent."""
+
+    def __init__(self, owner: Connection, settings: Settings) -> None:
+        self._owner: Connection = owner._owner if isinstance(owner, _View) else owner
+        self.settings = settings
+        self._new_transport = owner._new_transport
+        self._is_proxied = owner._is_proxied
+
+    @property
+    def _state(self) -> _ProcessState:
+        return self._owner._state.for_views
+
+    async def close(self) -> None:
+        """The sockets belong to the owner."""
+
+
+def _addressed(headers: dict[str, str], incarnation: str) -> dict[str, str]:
+    return {**headers, _CLUSTER_HEADER: incarnation} if incarnation else headers.copy()
 
 
 def _incarnation(named: object) -> str:

@@ -94,12 +94,14 @@ class AsyncContainer:
         metadata: Mapping[str, str] | None = None,
         if_version: int | None = None,
         media_type: str | None = None,
+        label: str | None = None,
     ) -> DocumentInfo:
         """Creates or replaces a document.
 
         A ``str`` is always content; to store a file, pass a ``Path`` or a binary file, which is streamed. A ``dict`` or
         ``list`` is stored as JSON. Existing metadata is kept unless ``metadata`` is given. With a ``media_type``
         such as ``"image/png"``, the content is stored byte for byte as a binary document, and a ``str`` as UTF-8.
+        The document keeps its label unless ``label`` is one of the container's labels, or `NO_LABEL`.
 
         Raises:
             VersionConflict: The document's version is not ``if_version``.
@@ -108,7 +110,7 @@ class AsyncContainer:
             UniqueViolation: Another document has the same value in a unique index.
         """
         body = await documents.load_body(self._connection.transport, name, content)
-        return await documents.put(self._connection, self.name, name, body, metadata, if_version, media_type)
+        return await documents.put(self._connection, self.name, name, body, metadata, if_version, media_type, label)
 
     async def patch(self, name: str, changes: MergePatch, *, if_version: int | None = None) -> PatchResult:
         """Changes a JSON document atomically with a merge patch (RFC 7396), given as a ``dict`` or as JSON text.
@@ -121,17 +123,20 @@ class AsyncContainer:
         """
         return await documents.patch(self._connection, self.name, name, changes, if_version, Effect.PATCH)
 
-    async def put_many(self, entries: Mapping[str, Content] | Iterable[Entry]) -> builtins.list[RejectedDocument]:
+    async def put_many(
+        self, entries: Mapping[str, Content] | Iterable[Entry], *, label: str | None = None
+    ) -> builtins.list[RejectedDocument]:
         """Stores documents in concurrent batches, and returns an empty list. The load is not atomic.
 
         Takes a mapping from names to content, or an iterable of ``(name, content)``, ``(name, content, metadata)`` or,
         for binary documents, ``(name, content, metadata, media_type)``. The iterable is consumed lazily.
+        ``label`` is as for `put`, and applies to every entry that has no label of its own as a fifth member.
 
         Raises:
             DocumentsRejected: After the last batch, if any document was not stored.
         """
         pairs: Iterable[Entry] = entries.items() if isinstance(entries, Mapping) else entries
-        await BulkLoad(self._connection, self.name).run(pairs)
+        await BulkLoad(self._connection, self.name).run(pairs, label)
         return []
 
     async def get(self, name: str, **options: Unpack[ReadOptions]) -> Document:
@@ -228,7 +233,8 @@ class AsyncContainer:
         """Stores an earlier version again, with its metadata and media type, and returns the new version.
 
         The content passes through memory. ``if_version`` is as for `put`, and defaults to the document's version at the
-        start of the call, so a concurrent write is never lost.
+        start of the call, so a concurrent write is never lost. The document keeps its current label, or if it is
+        deleted, gets the label that it had last.
 
         Raises:
             DocumentNotFound: The document did not exist at that version.
@@ -245,6 +251,10 @@ class AsyncContainer:
     ) -> dict[str, str]:
         """Sets keys, removes those whose value is None, and returns all metadata. ``replace`` removes other keys."""
         return await documents.set_metadata(self._connection, self.name, name, values, replace)
+
+    async def set_label(self, name: str, label: str | None) -> None:
+        """Changes a document's label, or with None, removes it. This needs the put permission on both labels."""
+        await documents.set_label(self._connection, self.name, name, label)
 
     async def indexes(self) -> builtins.list[Index]:
         """Returns the container's indexes and their states."""

@@ -9,6 +9,7 @@ from typing import Any, Protocol, Self, TypeAlias, TypedDict, TypeVar
 from urllib.parse import quote
 
 from . import _charsets
+from . import _labels as labels
 from . import _limits as limits
 from ._content import Body, Content, from_file, from_memory
 from ._http import Request, Response, Transport, json_object
@@ -169,7 +170,8 @@ async def put(
     body: Body,
     metadata: Mapping[str, str] | None,
     if_version: int | None,
-    media_type: str | None = None,
+    media_type: str | None,
+    label: str | None,
 ) -> DocumentInfo:
     """Stores the body and closes it."""
     try:
@@ -181,6 +183,8 @@ async def put(
             headers["Content-Type"] = media_type
         if metadata is not None:
             headers["Phoenixml-Metadata"] = _metadata_header(metadata)
+        if label is not None:
+            headers["Phoenixml-Label"] = labels.checked(label)
         data = _charsets.encode(body.data, media_type) if isinstance(body.data, str) else body.data
         path = _path(container, "documents", name)
         parameters = {"binary": media_type is not None}
@@ -242,6 +246,10 @@ async def set_metadata(
         document=(container, name),
     )
     return await scope.call(request, Response.json)
+
+
+async def set_label(scope: Scope, container: str, name: str, label: str | None) -> None:
+    await set_metadata(scope, container, name, {labels.LABEL_KEY: labels.member(label)}, replace=False)
 
 
 class AsyncDocumentReader:

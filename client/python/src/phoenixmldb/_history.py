@@ -9,6 +9,7 @@ from . import _limits as limits
 from ._connection import Connection
 from ._content import Body
 from ._http import Request
+from ._labels import LABEL_KEY
 from ._retry import Effect
 from .errors import DocumentNotFound
 
@@ -28,9 +29,16 @@ async def revert(connection: Connection, container: str, name: str, version: int
         except DocumentNotFound:
             if_version = 0
     old = await documents.get(connection, container, name, {"at": int(version), "consistency": "strong"})
-    if len(json.dumps(old.metadata)) <= limits.METADATA_HEADER_BYTES_MAX:
+    # A revert must not publish a document. An existing one keeps its label, and a deleted one gets its last label.
+    metadata = {key: value for key, value in old.metadata.items() if key != LABEL_KEY}
+    label = None
+    if int(if_version) == 0:
+        newest = documents.read_request(container, "history", name, {}).with_parameters(limit=1)
+        versions = (await connection.json(newest))["versions"]
+        label = versions[0].get("label") if versions else old.label
+    if len(json.dumps(metadata)) <= limits.METADATA_HEADER_BYTES_MAX:
         info = await documents.put(
-            connection, container, name, Body(old.content), old.metadata, if_version, old.media_type
+            connection, container, name, Body(old.content), metadata, if_version, old.media_type, label
         )
         return info.version
 
@@ -40,9 +48,10 @@ async def revert(connection: Connection, container: str, name: str, version: int
         "container": container,
         "name": name,
         "contentBase64": base64.b64encode(old.content).decode(),
-        "metadata": old.metadata,
+        "metadata": metadata,
         "ifVersion": str(if_version),
         **({"mediaType": old.media_type} if old.media_type else {}),
+        **({"label": label} if label else {}),
     }
     body = json.dumps({"operations": [put]}).encode()
     request = Request("POST", "/v1/batch", Effect.WRITE, {}, {"Content-Type": "application/json"}, body)

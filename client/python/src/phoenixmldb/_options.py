@@ -1,6 +1,7 @@
 """Client configuration, from keyword arguments, a connection string, or the environment of the CLI."""
 
 import base64
+import copy
 import ipaddress
 import os
 import re
@@ -13,6 +14,7 @@ from typing import Any, NamedTuple, TypedDict, cast
 from urllib.parse import urlsplit
 
 from . import _limits as limits
+from ._tokens import TokenCallback, bearer
 
 PORT_DEFAULT = 5432
 
@@ -23,6 +25,8 @@ class ClientOptions(TypedDict, total=False):
     user: str | None
     password: str | None
     api_key: str | None
+    token_callback: TokenCallback | None
+    """Returns the current token of an identity provider. It is called before every request, so it should cache."""
     tls: bool
     tls_ca: str | os.PathLike[str] | None
     tls_certificate: str | os.PathLike[str] | None
@@ -103,12 +107,10 @@ class Settings:
             raise ValueError("tls_key requires tls_certificate")
 
         self.authorization = _authorization(options)
-        exposed = [address for address in self.addresses if not address.is_private_channel]
-        if self.authorization and exposed and not options.get("allow_plain_passwords"):
-            raise ValueError(
-                f"the connection to {exposed[0]} is not encrypted, so credentials cannot be sent; "
-                "pass tls_ca or tls=True, or allow_plain_passwords=True on a trusted network"
-            )
+        """The header, or the callback that returns its token."""
+        exposed = (address for address in self.addresses if not address.is_private_channel)
+        self._exposed = None if options.get("allow_plain_passwords") else next(exposed, None)
+        self._check_exposure()
 
         # A URL usually names a load balancer, which the client must not bypass.
         self.has_url = any("://" in host for host in hosts)
@@ -120,6 +122,19 @@ class Settings:
         self.max_retries = options.get("max_retries", limits.RETRIES_DEFAULT)
         if self.max_retries < 0:
             raise ValueError("max_retries cannot be negative")
+
+    def with_token(self, token: str) -> "Settings":
+        settings = copy.copy(self)
+        settings.authorization = bearer(token, "the token")
+        settings._check_exposure()
+        return settings
+
+    def _check_exposure(self) -> None:
+        if self.authorization is not None and self._exposed:
+            raise ValueError(
+                f"the connection to {self._exposed} is not encrypted, so credentials cannot be sent; "
+                "pass tls_ca or tls=True, or allow_plain_passwords=True on a trusted network"
+            )
 
     def ssl_context(self) -> ssl.SSLContext | None:
         if not self.uses_tls:
@@ -157,16 +172,20 @@ def checked_timeout(name: str, seconds: float) -> float:
     return seconds
 
 
-def _authorization(options: ClientOptions) -> str | None:
+def _authorization(options: ClientOptions) -> str | TokenCallback | None:
+    if (callback := options.get("token_callback")) is not None:
+        if not callable(callback):
+            raise TypeError("token_callback must be a function; for a fixed token, use with_token()")
+        if any(options.get(name) is not None for name in ("user", "password", "api_key")):
+            raise ValueError("token_callback cannot be combined with a user, a password or an API key")
+        return callback
     match options.get("user"), options.get("password"), options.get("api_key"):
         case None, None, None:
             return None
         case str(user), str(password), None:
             return "Basic " + base64.b64encode(f"{user.strip()}:{password}".encode()).decode()
         case None, None, str(key):
-            if not re.fullmatch(r"[!-~]+", key.strip()):
-                raise ValueError("the API key is empty, or contains spaces or non-ASCII characters")
-            return f"Bearer {key.strip()}"
+            return bearer(key, "the API key")
     raise ValueError("user and password must be used together, and cannot be combined with an API key")
 
 
@@ -247,7 +266,7 @@ def _from_environment(environment: Mapping[str, str], given: ClientOptions) -> _
         options["tls_ca"] = ca
         options["tls_skip_verify"] = False
 
-    if not given.keys() & {"password", "api_key"}:
+    if not given.keys() & {"password", "api_key", "token_callback"}:
         user = given.get("user") or variables.get("PHOENIXMLDB_USER")
         secret = variables.get("PHOENIXMLDB_SECRET")
         if secret is None and (file := variables.get("PHOENIXMLDB_SECRET_FILE")):

@@ -272,6 +272,12 @@ class CallRetries:
             raise error from (cause.__cause__ if error is cause or isinstance(cause, ConnectionFailure) else cause)
         return delay_s
 
+    def without_token(self, error: PhoenixmlError) -> PhoenixmlError:
+        """Returns the error that ends the call when the token callback has failed."""
+        if self._effect is Effect.READ or not (self._may_be_applied or self._was_relayed):
+            return error
+        return _unknown_outcome(error.message)
+
     def _delay(self, attempt: Attempt, is_new_node: bool) -> float | None:
         cause = attempt.cause
         if not attempt.can_resend or (self._effect is Effect.UNREPEATABLE and self._may_be_applied):
@@ -336,8 +342,7 @@ class CallRetries:
         if self._effect is not Effect.READ and (self._may_be_applied or (self._was_relayed and is_unchecked)):
             if isinstance(cause, PhoenixmlError) and cause.code in {"OUTCOME_UNKNOWN", *_SETTLES[self._effect]}:
                 return cause
-            message = f"the write may or may not have been applied ({reasons})"
-            return OutcomeUnknown("OUTCOME_UNKNOWN", message, "read the data before you repeat the write", retry="ask")
+            return _unknown_outcome(reasons)
         if isinstance(cause, PhoenixmlError):
             return cause
         if self._outage is not None:
@@ -347,6 +352,11 @@ class CallRetries:
             return DeadlineExceeded("DEADLINE_EXCEEDED", message, "check the cluster's status, or raise the timeout")
         advice = "check the addresses and TLS options, and run: phoenixmldb-cluster status"
         return unreachable(f"no node is reachable ({reasons})", advice)
+
+
+def _unknown_outcome(reasons: str) -> OutcomeUnknown:
+    message = f"the write may or may not have been applied ({reasons})"
+    return OutcomeUnknown("OUTCOME_UNKNOWN", message, "read the data before you repeat the write", retry="ask")
 
 
 def unreachable(message: str, advice: str) -> Unavailable:

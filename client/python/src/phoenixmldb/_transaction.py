@@ -246,10 +246,11 @@ class AsyncTransaction:
         metadata: Mapping[str, str] | None = None,
         if_version: int | None = None,
         media_type: str | None = None,
+        label: str | None = None,
     ) -> None:
         """Stores a document when the transaction commits. The arguments are those of a container's ``put``."""
         body = await documents.load_body(self._open.transport, name, content)
-        await documents.put(self._open, container, name, body, metadata, if_version, media_type)
+        await documents.put(self._open, container, name, body, metadata, if_version, media_type, label)
 
     async def patch(self, container: str, name: str, changes: MergePatch, *, if_version: int | None = None) -> None:
         """Changes a JSON document when the transaction commits. The arguments are those of a container's ``patch``."""
@@ -271,6 +272,10 @@ class AsyncTransaction:
     ) -> dict[str, str]:
         """Sets keys, removes those whose value is None, and returns all metadata. ``replace`` removes other keys."""
         return await documents.set_metadata(self._open, container, name, values, replace)
+
+    async def set_label(self, container: str, name: str, label: str | None) -> None:
+        """Changes a document's label when the transaction commits, or with None, removes it."""
+        await documents.set_label(self._open, container, name, label)
 
     async def query(self, query: str, variables: Variables | None = None, **options: Unpack[UpdateOptions]) -> Result:
         """Runs a read-only query."""

@@ -126,7 +126,10 @@ class TimestampTooOld(PhoenixmlError):
 
 
 class Unauthenticated(PhoenixmlError):
-    """The credentials are missing or invalid."""
+    """The credentials are missing or invalid, or the token callback has failed.
+
+    For a rejected token, ``metadata["token"]`` is the reason, such as ``expired``.
+    """
 
 
 class PermissionDenied(PhoenixmlError):

@@ -15,6 +15,30 @@ Isolation: TypeAlias = Literal["snapshot", "serializable"]
 
 
 @dataclass(frozen=True)
+class Author:
+    """Who wrote a version. Only users with the put or the monitor permission see authors."""
+
+    id: str
+    """The name of a user, or ``PROVIDER:SUBJECT``."""
+    name: str | None = None
+    """The display name from the identity provider."""
+
+
+@dataclass(frozen=True)
+class Caller:
+    """The user that the cluster takes a client for."""
+
+    user: str | None
+    """As `Author.id`; None without credentials."""
+    name: str | None
+    """The display name from the identity provider."""
+    groups: tuple[str, ...]
+    """The groups in the token that have roles."""
+    roles: tuple[str, ...]
+    grants: tuple[str, ...]
+
+
+@dataclass(frozen=True)
 class DocumentInfo:
     """A version of a document, without its content. Within the transaction that wrote it, the version is 0."""
 
@@ -26,6 +50,10 @@ class DocumentInfo:
     modified: datetime
     media_type: str | None = field(default=None, kw_only=True)
     """The media type of a binary document; None for XML and JSON."""
+    label: str | None = field(default=None, kw_only=True, compare=False)
+    """None for an unlabeled document, and after a put that keeps the label."""
+    author: Author | None = field(default=None, kw_only=True, compare=False)
+    """None after a put."""
     warnings: tuple[Violation, ...] = field(default=(), kw_only=True, repr=False, compare=False)
     """After a put: what the schemas of the container found without rejecting the document."""
 
@@ -87,6 +115,9 @@ class DocumentVersion:
     media_type: str | None
     expired: bool = field(default=False, kw_only=True)
     """The container's expiry deleted the document."""
+    label: str | None = field(default=None, kw_only=True)
+    """A delete has the label of the deleted version."""
+    author: Author | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True)
@@ -165,6 +196,8 @@ class ContainerInfo:
     """The name that co-located containers have in common."""
     colocated: tuple[str, ...] = ()
     """The other containers of that group that the user may see."""
+    labels: tuple[str, ...] = ()
+    """The labels that its documents may have."""
 
 
 @dataclass(frozen=True)
@@ -404,6 +437,15 @@ def parse_deployment(members: Mapping[str, Any], skipped: Mapping[str, str]) -> 
     )
 
 
+def parse_caller(members: Mapping[str, Any]) -> Caller:
+    groups, roles, grants = (tuple(members.get(name, ())) for name in ("groups", "roles", "grants"))
+    return Caller(members["user"] or None, members.get("name") or None, groups, roles, grants)
+
+
+def _parse_author(members: Mapping[str, Any] | None) -> Author | None:
+    return Author(members["id"], members.get("name")) if members else None
+
+
 def document_info_fields(members: Mapping[str, Any]) -> dict[str, Any]:
     return {
         "container": members["container"],
@@ -413,6 +455,8 @@ def document_info_fields(members: Mapping[str, Any]) -> dict[str, Any]:
         "created": datetime.fromtimestamp(members["createdMs"] / 1000, UTC),
         "modified": datetime.fromtimestamp(members["modifiedMs"] / 1000, UTC),
         "media_type": members.get("mediaType"),
+        "label": members.get("label"),
+        "author": _parse_author(members.get("author")),
         "warnings": parse_violations(members, "warnings"),
     }
 
@@ -441,6 +485,7 @@ def parse_container_info(members: Mapping[str, Any]) -> ContainerInfo:
         compact=members.get("compact", False),
         placement_group=members.get("placementGroup"),
         colocated=tuple(members.get("colocated", ())),
+        labels=tuple(members.get("labels", ())),
     )
 
 
@@ -469,6 +514,8 @@ def parse_document_version(members: Mapping[str, Any]) -> DocumentVersion:
         content_hash=members["contentHash"],
         media_type=members.get("mediaType"),
         expired=members.get("expired", False),
+        label=members.get("label"),
+        author=_parse_author(members.get("author")),
     )
 
 

@@ -2,6 +2,9 @@ package io.phoenixmldb.tests;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.phoenixmldb.client.Author;
+import io.phoenixmldb.client.Caller;
+import io.phoenixmldb.client.ChangeEvent;
 import io.phoenixmldb.client.ClientBuilder;
 import io.phoenixmldb.client.ContainerSettings;
 import io.phoenixmldb.client.Content;
@@ -10,6 +13,7 @@ import io.phoenixmldb.client.Deployment;
 import io.phoenixmldb.client.DocumentInfo;
 import io.phoenixmldb.client.DocumentOperations;
 import io.phoenixmldb.client.Item;
+import io.phoenixmldb.client.NewDocument;
 import io.phoenixmldb.client.PatchResult;
 import io.phoenixmldb.client.PhoenixmlClient;
 import io.phoenixmldb.client.PhoenixmlException;
@@ -19,14 +23,19 @@ import io.phoenixmldb.client.QueryResult;
 import io.phoenixmldb.client.ReadOptions;
 import io.phoenixmldb.client.StoredDocument;
 import io.phoenixmldb.client.TransactionOptions;
+import io.phoenixmldb.client.WatchOptions;
 import io.phoenixmldb.client.internal.text.Json;
 import io.phoenixmldb.client.internal.text.JsonWriter;
 import java.io.BufferedReader;
+import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 
@@ -46,22 +55,56 @@ final class Driver {
     private void reply(Json request) {
         Map<String, Object> reply = new HashMap<>(Map.of("id", request.integer("id")));
         try {
-            execute(client, request, reply);
+            if (request.text("op").equals("connect")) {
+                connect(request);
+            } else if (request.has("token")) {
+                try (PhoenixmlClient view = client.withToken(request.text("token"))) {
+                    execute(view, view, request, reply);
+                }
+            } else {
+                execute(client, client, request, reply);
+            }
         } catch (RuntimeException e) {
             String code = e instanceof PhoenixmlException known ? known.code() : e.getClass().getName();
-            reply.put("error", Map.of("code", code, "message", e.toString()));
+            String reason = e instanceof PhoenixmlException known ? known.metadata().get("token") : null;
+            String message = e + (reason == null ? "" : " [token: " + reason + "]")
+                    + (e.getCause() == null ? "" : " [cause: " + e.getCause().getMessage() + "]");
+            reply.put("error", Map.of("code", code, "message", message));
         }
         System.out.println(JsonWriter.writeAscii(reply));
     }
 
-    private void execute(DocumentOperations scope, Json request, Map<String, Object> reply) {
+    private static void execute(
+            PhoenixmlClient client, DocumentOperations scope, Json request, Map<String, Object> reply) {
         String container = request.optionalText("container").orElse(null);
         String name = request.optionalText("name").orElse(null);
         ReadOptions read = request.flag("strong") ? ReadOptions.strong()
                 : request.flag("stale") ? ReadOptions.stale()
                 : ReadOptions.defaults();
         switch (request.text("op")) {
-            case "connect" -> connect(request);
+            case "whoami" -> {
+                Caller caller = client.whoAmI();
+                reply.put("user", caller.user().orElse(null));
+                reply.put("name", caller.name().orElse(""));
+                reply.put("groups", caller.groups());
+            }
+            case "addLabels" -> {
+                var settings = ContainerSettings.unchanged().addLabels(request.texts("labels").toArray(String[]::new));
+                reply.put("labels", client.updateContainer(container, settings).labels());
+            }
+            case "setLabel" -> scope.setLabel(container, name, request.optionalText("label").orElse(null));
+            case "putMany" -> client.putAll(container, request.list("documents", Driver::newDocument).stream());
+            case "info" -> {
+                DocumentInfo info = scope.info(container, name);
+                reply.put("stamp", stamp(info.label(), info.author()));
+            }
+            case "history" -> reply.put(
+                    "stamps", client.versions(container, name).map(it -> stamp(it.label(), it.author())).toList());
+            case "changes" -> {
+                var options = WatchOptions.defaults().since(request.integer("since"));
+                ChangeEvent event = client.watch(container, options).take();
+                reply.put("stamp", stamp(event.label(), event.author()));
+            }
             case "createContainer" -> client.createContainer(container);
             case "put" -> {
                 DocumentInfo info = scope.put(container, name, Content.of(request.text("content")), options(request));
@@ -112,7 +155,7 @@ final class Driver {
                 QueryResult result = scope.update(request.flag("snapshot") ? query.snapshotIsolation() : query);
                 reply.put("items", result.items().stream().map(Item::text).toList());
             }
-            case "transaction" -> transact(request);
+            case "transaction" -> transact(client, request);
             case "deploy" -> {
                 DeployOptions options = name == null ? DeployOptions.defaults() : DeployOptions.defaults().name(name);
                 Deployment deployment = client.applications().deploy(Path.of(request.text("folder")), options);
@@ -123,28 +166,38 @@ final class Driver {
         }
     }
 
-    private void transact(Json request) {
+    private static void transact(PhoenixmlClient client, Json request) {
         var keyed = TransactionOptions.defaults().shardKey(request.optionalText("shardKey").orElse(null));
         TransactionOptions options = request.flag("snapshot") ? keyed.snapshot() : keyed.serializable();
         switch (request.optionalText("form").orElse("callback")) {
             case "manual" -> {
                 try (var txn = client.begin(options)) {
-                    runSteps(txn, request);
+                    runSteps(client, txn, request);
                     txn.commit();
                 }
             }
-            case "other callback" -> client.runInTransaction(options, txn -> runSteps(txn, request));
-            default -> client.runInTransaction(options, txn -> runSteps(txn, request));
+            case "other callback" -> client.runInTransaction(options, txn -> runSteps(client, txn, request));
+            default -> client.runInTransaction(options, txn -> runSteps(client, txn, request));
         }
     }
 
-    private void runSteps(DocumentOperations txn, Json request) {
-        request.list("steps", step -> step).forEach(step -> execute(txn, step, new HashMap<>()));
+    private static void runSteps(PhoenixmlClient client, DocumentOperations txn, Json request) {
+        request.list("steps", step -> step).forEach(step -> execute(client, txn, step, new HashMap<>()));
     }
 
     private static PutOptions options(Json request) {
         PutOptions options = request.flag("createOnly") ? PutOptions.defaults().createOnly() : PutOptions.defaults();
+        options = request.optionalText("label").map(options::label).orElse(options);
         return request.has("ifVersion") ? options.ifVersion(request.integer("ifVersion")) : options;
+    }
+
+    private static NewDocument newDocument(Json entry) {
+        var document = new NewDocument(entry.text("name"), entry.text("content"));
+        return entry.optionalText("label").map(document::withLabel).orElse(document);
+    }
+
+    private static List<String> stamp(Optional<String> label, Optional<Author> author) {
+        return List.of(label.orElse(""), author.map(Author::id).orElse(""), author.flatMap(Author::name).orElse(""));
     }
 
     private void connect(Json request) {
@@ -153,6 +206,11 @@ final class Driver {
         request.optionalInteger("maxRetries").ifPresent(retries -> builder.maxRetries((int) retries));
         if (request.has("discovery")) {
             builder.discovery(request.bool("discovery"));
+        }
+        if (request.has("tokens")) {
+            var tokens = new ConcurrentLinkedQueue<>(request.texts("tokens"));
+            builder.tokenCallback(
+                    () -> Optional.ofNullable(tokens.poll()).orElseThrow(() -> new IOException("no tokens are left")));
         }
         if (client != null) {
             client.close();

@@ -47,6 +47,7 @@ final class BulkLoad {
         if (!document.metadata().isEmpty()) {
             members.put("metadata", document.metadata());
         }
+        document.label().ifPresent(label -> members.put("label", Labels.member(label)));
         byte[] line = (JsonWriter.write(members) + "\n").getBytes(UTF_8);
         if (batched == BATCH_DOCUMENTS_MAX || line.length > BATCH_BYTES_MAX - batch.size()) {
             flush();
@@ -92,6 +93,7 @@ final class BulkLoad {
         PutOptions options = document.metadata().isEmpty()
                 ? PutOptions.defaults()
                 : PutOptions.defaults().metadata(document.metadata());
+        options = document.label().map(options::label).orElse(options);
         try {
             warnings.addAll(client.put(container, document.name(), document.content(), options).warnings());
             stored++;

@@ -18,6 +18,8 @@ import java.util.Optional;
  * @param endsCommit whether this is the last event of its commit
  * @param expired whether the container's expiry has deleted the document
  * @param mediaType the media type of a binary document
+ * @param label the label, which for a deletion is that of the deleted version
+ * @param author who made the change
  * @param content the XML or JSON text, if it was requested
  * @param binaryContent the bytes of a binary document, if they were requested
  * @param metadata the metadata, if the content was requested
@@ -33,6 +35,8 @@ public record ChangeEvent(
         boolean endsCommit,
         boolean expired,
         Optional<String> mediaType,
+        Optional<String> label,
+        Optional<Author> author,
         Optional<String> content,
         Optional<ByteBuffer> binaryContent,
         Map<String, String> metadata,
@@ -42,7 +46,7 @@ public record ChangeEvent(
     public enum Kind {
         /** It was created or changed. */
         PUT,
-        /** It was deleted, or has expired. */
+        /** It was deleted, has expired, or has got a label that the user lacks. */
         DELETE
     }
 
@@ -56,6 +60,8 @@ public record ChangeEvent(
                 json.bool("endsCommit"),
                 json.flag("expired"),
                 json.optionalText("mediaType"),
+                json.optionalText("label"),
+                Author.of(json),
                 json.optionalText("content"),
                 json.optionalText("contentBase64").map(text -> ByteBuffer.wrap(Base64.getDecoder().decode(text))),
                 json.has("metadata") ? json.object("metadata").strings() : Map.of(),

@@ -1,8 +1,10 @@
 package io.phoenixmldb.client;
 
+import io.phoenixmldb.client.internal.cluster.Credentials;
 import io.phoenixmldb.client.internal.cluster.Request;
 import io.phoenixmldb.client.internal.cluster.Settings;
 import io.phoenixmldb.client.internal.cluster.Transport;
+import io.phoenixmldb.client.internal.cluster.WriteSession;
 import io.phoenixmldb.client.internal.http.Node;
 import io.phoenixmldb.client.internal.http.Tls;
 import io.phoenixmldb.client.internal.text.Utf8;
@@ -11,6 +13,7 @@ import java.time.Duration;
 import java.util.Base64;
 import java.util.List;
 import java.util.Objects;
+import java.util.concurrent.Callable;
 import javax.net.ssl.SSLContext;
 
 /** Adds settings to a connection string. Obtain one from {@link PhoenixmlClient#builder}. */
@@ -19,6 +22,7 @@ public final class ClientBuilder {
     private String username;
     private String password;
     private String apiKey;
+    private Callable<String> tokenCallback;
     private SSLContext sslContext;
     private boolean discovery;
     private Duration connectTimeout = Duration.ofSeconds(5);
@@ -43,6 +47,16 @@ public final class ClientBuilder {
     /** Authenticates with an API key. */
     public ClientBuilder apiKey(String key) {
         apiKey = key.strip();
+        return this;
+    }
+
+    /**
+     * Authenticates with the tokens of an identity provider. The callback runs on the calling thread before every
+     * request, so it must be thread-safe, and should cache its token. If it throws, the call fails with
+     * {@code UNAUTHENTICATED} and that cause.
+     */
+    public ClientBuilder tokenCallback(Callable<String> callback) {
+        tokenCallback = Objects.requireNonNull(callback, "callback");
         return this;
     }
 
@@ -93,14 +107,19 @@ public final class ClientBuilder {
         SSLContext tls = sslContext == null && seeds.stream().anyMatch(Node::encrypted)
                 ? Tls.context(ca, certificate, key, skipVerify)
                 : sslContext;
-        String authorization = authorization();
-        if (!connection.flag("AllowPlainPasswords", false) && authorization != null) {
-            seeds.forEach(seed -> Arguments.require(seed.isConfidential(), "credentials would reach " + seed.address()
-                    + " unencrypted; set UseTls or TlsCa, or AllowPlainPasswords on a trusted network"));
+        var settings = new Settings(seeds, connection.hasUrl(), discovery,
+                connection.flag("AllowPlainPasswords", false), credentials(), tls, connectTimeout, requestTimeout,
+                maxRetries);
+        return new PhoenixmlClient(new Transport(settings), new WriteSession());
+    }
+
+    private Credentials credentials() {
+        String header = authorization();
+        if (tokenCallback == null) {
+            return header == null ? null : () -> header;
         }
-        var settings = new Settings(
-                seeds, connection.hasUrl(), discovery, authorization, tls, connectTimeout, requestTimeout, maxRetries);
-        return new PhoenixmlClient(new Transport(settings));
+        Arguments.require(header == null, "a token callback cannot be combined with Username, Password or ApiKey");
+        return Credentials.callback(tokenCallback);
     }
 
     private String authorization() {

@@ -29,6 +29,7 @@ import java.util.OptionalLong;
  * @param compact whether it starts on one shard, and spreads only as it grows
  * @param placementGroup the name that co-located containers have in common
  * @param colocated the other containers of that group that the user may see
+ * @param labels the labels that its documents may have
  */
 public record ContainerInfo(
         String name,
@@ -48,7 +49,8 @@ public record ContainerInfo(
         Map<String, String> namespaces,
         boolean compact,
         Optional<String> placementGroup,
-        List<String> colocated) {
+        List<String> colocated,
+        List<String> labels) {
     static ContainerInfo from(Json json) {
         return new ContainerInfo(
                 json.text("name"),
@@ -69,7 +71,8 @@ public record ContainerInfo(
                 json.has("namespaces") ? json.object("namespaces").strings() : Map.of(),
                 json.flag("compact"),
                 json.optionalText("placementGroup"),
-                json.has("colocated") ? json.texts("colocated") : List.of());
+                json.has("colocated") ? json.texts("colocated") : List.of(),
+                json.has("labels") ? json.texts("labels") : List.of());
     }
 
     private static Optional<Duration> period(Json json, String name) {

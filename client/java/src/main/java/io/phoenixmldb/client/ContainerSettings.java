@@ -1,7 +1,10 @@
 package io.phoenixmldb.client;
 
 import java.time.Duration;
+import java.util.List;
+import java.util.Locale;
 import java.util.Map;
+import java.util.stream.Stream;
 
 /** Changes to an existing container. Each method returns a changed copy. */
 public final class ContainerSettings extends ContainerRules<ContainerSettings> {
@@ -29,6 +32,12 @@ public final class ContainerSettings extends ContainerRules<ContainerSettings> {
         return with("expireAfterMs", periodMs(period, "expireAfter"));
     }
 
+    /** Defines labels that the container's documents may have from now on. They cannot be removed. */
+    public ContainerSettings addLabels(String... labels) {
+        Stream<String> names = Stream.of(labels).map(label -> label.toLowerCase(Locale.ROOT));
+        return with("addLabels", Stream.concat(addedLabels().stream(), names).toList());
+    }
+
     /** Applies the changes even if they delete existing documents or versions. */
     public ContainerSettings confirm() {
         return new ContainerSettings(members, true);
@@ -37,6 +46,10 @@ public final class ContainerSettings extends ContainerRules<ContainerSettings> {
     @Override
     ContainerSettings with(String name, Object value) {
         return new ContainerSettings(Arguments.with(members, name, value), isConfirmed);
+    }
+
+    List<?> addedLabels() {
+        return (List<?>) members.getOrDefault("addLabels", List.of());
     }
 
     private static long periodMs(Duration period, String name) {

@@ -16,6 +16,8 @@ import java.util.Optional;
  * @param modified when this version was stored
  * @param bytes the size of the content
  * @param mediaType the media type of a binary document
+ * @param label the label, except after a put that keeps it
+ * @param author who wrote this version, except after a put
  * @param warnings after a put, the violations that the container's schemas tolerate
  */
 public record DocumentInfo(
@@ -25,6 +27,8 @@ public record DocumentInfo(
         Instant modified,
         long bytes,
         Optional<String> mediaType,
+        Optional<String> label,
+        Optional<Author> author,
         List<SchemaViolation> warnings) {
     static DocumentInfo from(Json json, String name) {
         return new DocumentInfo(
@@ -34,6 +38,8 @@ public record DocumentInfo(
                 Instant.ofEpochMilli(json.integer("modifiedMs")),
                 json.integer("bytes"),
                 json.optionalText("mediaType"),
+                json.optionalText("label"),
+                Author.of(json),
                 SchemaViolation.list(json, "warnings"));
     }
 

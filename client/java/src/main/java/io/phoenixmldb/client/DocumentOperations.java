@@ -27,10 +27,11 @@ import javax.xml.transform.URIResolver;
  */
 public abstract sealed class DocumentOperations permits PhoenixmlClient, Transaction {
     final Transport transport;
-    final WriteSession session = new WriteSession();
+    final WriteSession session;
 
-    DocumentOperations(Transport transport) {
+    DocumentOperations(Transport transport, WriteSession session) {
         this.transport = transport;
+        this.session = session;
     }
 
     /** Creates or replaces a document from its XML or JSON text. */
@@ -44,7 +45,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
     }
 
     /**
-     * Creates or replaces a document, with conditions or metadata.
+     * Creates or replaces a document, with conditions, metadata or a label.
      *
      * @throws ConditionFailedException if a condition does not hold
      * @throws UncheckedIOException if the content cannot be read; nothing is stored
@@ -196,6 +197,14 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
     public Map<String, String> setMetadata(String container, String name, Map<String, String> changes) {
         Request request = write("PATCH", Routes.metadata(container, name)).json(Objects.requireNonNull(changes));
         return sendJson(request.document(container, name), Json::strings);
+    }
+
+    /**
+     * Changes the label of a document, or removes it if the label is null or {@link Labels#NONE}. This needs the put
+     * permission on both labels.
+     */
+    public void setLabel(String container, String name, String label) {
+        setMetadata(container, name, Map.of(Labels.METADATA_KEY, Labels.member(label)));
     }
 
     /** Runs a read-only query without variables; see {@link #query(Query)}. */

@@ -13,6 +13,8 @@ import java.util.Optional;
  * @param bytes the size of the content, or zero for a deletion
  * @param expired whether the container's expiry has deleted the document
  * @param mediaType the media type of a binary document
+ * @param label the label, which for a deletion is that of the deleted version
+ * @param author who made the change
  */
 public record DocumentVersion(
         ChangeEvent.Kind kind,
@@ -20,7 +22,9 @@ public record DocumentVersion(
         Instant modified,
         long bytes,
         boolean expired,
-        Optional<String> mediaType) {
+        Optional<String> mediaType,
+        Optional<String> label,
+        Optional<Author> author) {
     static DocumentVersion from(Json json) {
         return new DocumentVersion(
                 json.text("type").equals("delete") ? ChangeEvent.Kind.DELETE : ChangeEvent.Kind.PUT,
@@ -28,6 +32,8 @@ public record DocumentVersion(
                 json.instant("modifiedMs"),
                 json.integer("bytes"),
                 json.flag("expired"),
-                json.optionalText("mediaType"));
+                json.optionalText("mediaType"),
+                json.optionalText("label"),
+                Author.of(json));
     }
 }

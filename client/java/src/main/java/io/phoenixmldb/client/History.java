@@ -29,14 +29,20 @@ final class History {
     }
 
     static long revert(PhoenixmlClient client, String container, String name, long version, long ifVersion) {
-        PutOptions condition = PutOptions.defaults().ifVersion(ifVersion);
+        PutOptions options = PutOptions.defaults().ifVersion(ifVersion);
         StoredDocument old = client.get(container, name, ReadOptions.at(version).withoutFallback());
-        Map<String, String> metadata = client.metadata(container, name, ReadOptions.at(version));
+        Map<String, String> metadata = new HashMap<>(client.metadata(container, name, ReadOptions.at(version)));
+        // A revert must not publish a document. An existing one keeps its label, and a deleted one gets its last label.
+        metadata.remove(Labels.METADATA_KEY);
+        Optional<String> label = ifVersion == 0
+                ? newest(client, container, name).map(DocumentVersion::label).orElse(old.info().label())
+                : Optional.empty();
         Optional<String> mediaType = old.info().mediaType();
         if (PutOptions.canCarry(metadata)) {
             Content content = Content.of(old.bytes());
             content = mediaType.map(content::binary).orElse(content);
-            return client.put(container, name, content, condition.metadata(metadata)).version();
+            options = label.map(options::label).orElse(options);
+            return client.put(container, name, content, options.metadata(metadata)).version();
         }
 
         // A batch carries the metadata in its body.
@@ -48,8 +54,14 @@ final class History {
                 "metadata", metadata,
                 "ifVersion", Long.toString(ifVersion)));
         mediaType.ifPresent(type -> put.put("mediaType", type));
+        label.ifPresent(text -> put.put("label", text));
         Request batch = client.write("POST", "/v1/batch").json(Map.of("operations", List.of(put)));
         return client.sendJson(batch, json -> json.integer("commitTimestamp"));
+    }
+
+    private static Optional<DocumentVersion> newest(PhoenixmlClient client, String container, String name) {
+        Request request = new Request("GET", Routes.history(container, name)).parameter("limit", 1);
+        return client.sendJson(request, json -> json.list("versions", DocumentVersion::from)).stream().findFirst();
     }
 
     private static Page<DocumentVersion> page(Json json) {

@@ -1,10 +1,13 @@
 package io.phoenixmldb.client;
 
+import io.phoenixmldb.client.internal.cluster.Credentials;
 import io.phoenixmldb.client.internal.cluster.Effect;
 import io.phoenixmldb.client.internal.cluster.Homes;
+import io.phoenixmldb.client.internal.cluster.Problem;
 import io.phoenixmldb.client.internal.cluster.Request;
 import io.phoenixmldb.client.internal.cluster.Settings;
 import io.phoenixmldb.client.internal.cluster.Transport;
+import io.phoenixmldb.client.internal.cluster.WriteSession;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -22,8 +25,8 @@ import java.util.stream.Stream;
  * commit has already been sent. The thread keeps its interrupt status.
  */
 public final class PhoenixmlClient extends DocumentOperations implements AutoCloseable {
-    PhoenixmlClient(Transport transport) {
-        super(transport);
+    PhoenixmlClient(Transport transport, WriteSession session) {
+        super(transport, session);
     }
 
     /**
@@ -39,6 +42,21 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
     /** Starts to configure a client from a connection string or a URL. */
     public static ClientBuilder builder(String connectionString) {
         return new ClientBuilder(connectionString);
+    }
+
+    /**
+     * Returns a view that shares this client's connections, and makes all of its calls with the given token. It is
+     * cheap enough to create for each request of an application's user, and need not be closed.
+     *
+     * @throws IllegalArgumentException if the token cannot be sent in a header, or the connection is not encrypted
+     */
+    public PhoenixmlClient withToken(String token) {
+        return new PhoenixmlClient(new Transport(transport, Credentials.token(token)), session);
+    }
+
+    /** Returns the user that the client's credentials identify, and the user's permissions. */
+    public Caller whoAmI() {
+        return sendJson(new Request("GET", "/v1/whoami"), Caller::from);
     }
 
     /** Creates a container with the default options, unless such a container exists. */
@@ -62,15 +80,21 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
      */
     public ContainerInfo updateContainer(String name, ContainerSettings settings) {
         Request request = writeCatalog("PATCH", Routes.container(name)).json(settings.members);
+        ContainerInfo info;
         try {
-            return sendJson(request, ContainerInfo::from);
+            info = sendJson(request, ContainerInfo::from);
         } catch (PhoenixmlException e) {
             if (!settings.isConfirmed || !"CONFIRMATION_REQUIRED".equals(e.problem().metadata().get("error_class"))) {
                 throw e;
             }
+            // Only a node that asks for the parameter accepts it.
+            info = sendJson(request.parameter("confirm", true), ContainerInfo::from);
         }
-        // Only a node that asks for the parameter accepts it.
-        return sendJson(request.parameter("confirm", true), ContainerInfo::from);
+        if (!info.labels().containsAll(settings.addedLabels())) {
+            var problem = Problem.of("UNSUPPORTED", "the cluster did not add the labels", "upgrade all of its nodes");
+            throw PhoenixmlException.of(problem, null);
+        }
+        return info;
     }
 
     /** Renames a container without moving its documents. A name that is in use fails with {@code CONTAINER_EXISTS}. */
@@ -185,7 +209,8 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
 
     /**
      * Stores an earlier version again, with its metadata and media type, and returns the new version. The content
-     * passes through memory.
+     * passes through memory. The document keeps its current label, or if it is deleted, gets the label that it had
+     * last.
      *
      * @throws DocumentNotFoundException if the document did not exist at that version
      * @throws ConditionFailedException if the document changes during the call
@@ -344,7 +369,10 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
         return new Applications(this);
     }
 
-    /** Closes all connections and stops the client's threads. Calls in progress end as if they were interrupted. */
+    /**
+     * Closes all connections and stops the client's threads. Calls in progress end as if they were interrupted. On a
+     * view from {@link #withToken}, it does nothing.
+     */
     @Override
     public void close() {
         transport.close();

@@ -4,7 +4,7 @@ import io.phoenixmldb.client.internal.cluster.Request;
 import io.phoenixmldb.client.internal.text.JsonWriter;
 import java.util.Map;
 
-/** The conditions and metadata of a put. Each method returns a changed copy. */
+/** The conditions, metadata and label of a put. Each method returns a changed copy. */
 public final class PutOptions {
     /** Nodes accept 16 KiB of headers, of which the name and the credentials need some. */
     private static final int METADATA_BYTES_MAX = 12 << 10;
@@ -36,6 +36,11 @@ public final class PutOptions {
         Arguments.require(json.length() <= METADATA_BYTES_MAX, "the metadata takes " + json.length()
                 + " bytes as JSON, but a put can carry only " + METADATA_BYTES_MAX + "; store it with setMetadata");
         return new PutOptions(Arguments.with(headers, "Phoenixml-Metadata", json));
+    }
+
+    /** Sets one of the container's labels, or with {@link Labels#NONE}, removes the label. By default it is kept. */
+    public PutOptions label(String label) {
+        return new PutOptions(Arguments.with(headers, "Phoenixml-Label", Labels.checked(label)));
     }
 
     void addTo(Request request) {

@@ -4,6 +4,7 @@ import io.phoenixmldb.client.internal.cluster.Effect;
 import io.phoenixmldb.client.internal.cluster.Problem;
 import io.phoenixmldb.client.internal.cluster.Request;
 import io.phoenixmldb.client.internal.cluster.ResponseReader;
+import io.phoenixmldb.client.internal.cluster.WriteSession;
 import java.time.Duration;
 
 /**
@@ -29,7 +30,7 @@ public final class Transaction extends DocumentOperations implements AutoCloseab
     private Problem failure;
 
     Transaction(TransactionControl control) {
-        super(control.client().transport);
+        super(control.client().transport, new WriteSession());
         this.control = control;
     }
 

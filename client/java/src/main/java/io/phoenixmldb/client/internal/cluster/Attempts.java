@@ -11,7 +11,6 @@ import java.io.OutputStream;
 import java.net.NoRouteToHostException;
 import java.net.SocketTimeoutException;
 import java.time.Duration;
-import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
@@ -24,14 +23,12 @@ final class Attempts {
     /** Far above any problem document. */
     private static final int PROBLEM_BYTES_MAX = 1 << 20;
 
-    private final String authorization;
     private final ConnectionPool connections;
     private final NodePool nodes;
     private final Background background;
     private volatile boolean hasSeenProxy;
 
-    Attempts(String authorization, ConnectionPool connections, NodePool nodes, Background background) {
-        this.authorization = authorization;
+    Attempts(ConnectionPool connections, NodePool nodes, Background background) {
         this.connections = connections;
         this.nodes = nodes;
         this.background = background;
@@ -39,16 +36,12 @@ final class Attempts {
 
     <T> T run(Node node, Request request, ResponseReader<T> reader, Duration healthTimeout, Deadline deadline)
             throws Failure {
-        Map<String, String> headers = new LinkedHashMap<>(request.headers);
-        if (authorization != null && !request.anonymous) {
-            headers.put("Authorization", authorization);
-        }
         var exchange = new Exchange(connections, node);
         var watchdog = new Watchdog(background, exchange, () -> isAlive(node, healthTimeout));
         boolean detached = false;
         watchdog.start(deadline);
         try {
-            Response response = exchange.send(request.method, request.target(), headers, request.body);
+            Response response = exchange.send(request.method, request.target(), request.headers, request.body);
             clusterOf(response).ifPresent(named -> nodes.identified(node, named));
             // A node sends neither header.
             if (response.header("Server").isPresent() || response.header("Via").isPresent()) {

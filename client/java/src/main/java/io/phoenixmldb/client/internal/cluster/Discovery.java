@@ -47,11 +47,11 @@ final class Discovery {
         this.background = background;
     }
 
-    void refreshIfDue(Node source, Deadline deadline) {
+    void refreshIfDue(Node source, String authorization, Deadline deadline) {
         if (nodes.claimDiscovery()) {
             var done = new CountDownLatch(1);
             background.execute(() -> {
-                refresh(source);
+                refresh(source, authorization);
                 done.countDown();
             });
             Background.await(done, deadline.atMost(WAIT).remaining());
@@ -69,7 +69,7 @@ final class Discovery {
         Deadline limit = deadline.atMost(allowed);
         String incarnation;
         try {
-            Request health = new Request("GET", "/health").anonymous();
+            Request health = new Request("GET", "/health");
             Optional<String> named = attempts.run(node, health, Discovery::readHealth, state.healthTimeout(), limit);
             if (choice.trusted()) {
                 return choice.incarnation();
@@ -91,8 +91,10 @@ final class Discovery {
         return Attempts.clusterOf(response);
     }
 
-    private void refresh(Node source) {
-        Request request = new Request("GET", "/v1/topology").header(Attempts.CLUSTER_HEADER, nodes.incarnation());
+    private void refresh(Node source, String authorization) {
+        Request request = new Request("GET", "/v1/topology")
+                .header("Authorization", authorization)
+                .header(Attempts.CLUSTER_HEADER, nodes.incarnation());
         Duration timeout = settings.connectTimeout();
         try {
             Topology topology = attempts.run(source, request, Topology::read, timeout, Deadline.after(timeout));

@@ -31,6 +31,7 @@ final class NodePool {
     record Choice(Node node, boolean trusted, String incarnation) {}
 
     private final Settings settings;
+    private final boolean carriesCredentials;
     private final Map<Node, Entry> entries = new LinkedHashMap<>();
     private String incarnation;
     private boolean outdated;
@@ -43,8 +44,9 @@ final class NodePool {
     private Deadline nextLeaderRefresh = Deadline.after(Duration.ZERO);
     private long routedRequests;
 
-    NodePool(Settings settings) {
+    NodePool(Settings settings, boolean carriesCredentials) {
         this.settings = settings;
+        this.carriesCredentials = carriesCredentials;
         needsTopology = settings.discovery();
         startOver(null);
     }
@@ -115,7 +117,7 @@ final class NodePool {
             }
         }
         // AllowPlainPasswords covers only the hosts that the caller chose.
-        if (!settings.discovery() || (settings.authorization() != null && !node.isConfidential())) {
+        if (!settings.discovery() || (carriesCredentials && !node.isConfidential())) {
             return null;
         }
         entries.put(node, new Entry(node, false));

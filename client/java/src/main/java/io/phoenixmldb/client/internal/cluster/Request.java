@@ -27,7 +27,6 @@ public final class Request {
     Duration serverTimeout;
     Node preferred;
     boolean inTransaction;
-    boolean anonymous;
     boolean mayFallBack;
     boolean listsRejections;
 
@@ -141,11 +140,6 @@ public final class Request {
 
     public static boolean isHeaderValue(String value) {
         return !value.isEmpty() && value.chars().allMatch(c -> c >= ' ' && c <= '~');
-    }
-
-    Request anonymous() {
-        anonymous = true;
-        return this;
     }
 
     /** Names the default, so that only the client decides when a read falls back to a stale one. */

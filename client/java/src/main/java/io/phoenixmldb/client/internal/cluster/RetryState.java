@@ -151,6 +151,12 @@ final class RetryState {
         return new ProblemException(problem, last.getCause());
     }
 
+    /** The error that ends the call when the token callback has failed. */
+    ProblemException withoutToken(ProblemException failure) {
+        boolean mayBeApplied = inDoubt || (wasRelayed && request.effect != Effect.NONE);
+        return mayBeApplied ? unknownOutcome(failure.getMessage(), failure.getCause()) : failure;
+    }
+
     static ProblemException unknownOutcome(String reason, Throwable cause) {
         Problem problem = Problem.of("OUTCOME_UNKNOWN", "the outcome of the request is unknown: " + reason,
                 "check whether it was applied before you retry it");

@@ -14,14 +14,32 @@ public final class Transport {
     private final NodePool nodes;
     private final Attempts attempts;
     private final Discovery discovery;
-    private final Background background = new Background();
-    private final CountDownLatch closed = new CountDownLatch(1);
+    private final Background background;
+    private final CountDownLatch closed;
+
+    /** A client without credentials may discover nodes that must get no token, so its views have their own pool. */
+    private final NodePool viewNodes;
 
     public Transport(Settings settings) {
         this.settings = settings;
         connections = new ConnectionPool(settings.tls(), settings.connectTimeout());
-        nodes = new NodePool(settings);
-        attempts = new Attempts(settings.authorization(), connections, nodes, background);
+        background = new Background();
+        closed = new CountDownLatch(1);
+        nodes = new NodePool(settings, settings.credentials() != null);
+        viewNodes = new NodePool(settings, true);
+        attempts = new Attempts(connections, nodes, background);
+        discovery = new Discovery(settings, nodes, attempts, background);
+    }
+
+    /** Creates a view, which uses the connections and threads of another transport with its own credentials. */
+    public Transport(Transport owner, Credentials credentials) {
+        settings = owner.settings.with(credentials);
+        connections = owner.connections;
+        background = owner.background;
+        closed = owner.closed;
+        nodes = owner.viewNodes;
+        viewNodes = owner.viewNodes;
+        attempts = new Attempts(connections, nodes, background);
         discovery = new Discovery(settings, nodes, attempts, background);
     }
 
@@ -48,17 +66,27 @@ public final class Transport {
         }
         try (WriteSession.Ticket ticket = request.session == null ? null : request.session.begin()) {
             while (!isCancelled()) {
+                String authorization;
+                try {
+                    authorization = settings.credentials() == null ? null : settings.credentials().authorization();
+                } catch (ProblemException e) {
+                    if (isCancelled()) {
+                        break;
+                    }
+                    throw state.withoutToken(e);
+                }
                 NodePool.Choice choice = nodes.pick(request.preferred, state);
                 try {
+                    request.header("Authorization", authorization);
                     request.header(Attempts.CLUSTER_HEADER, discovery.verify(choice, state, deadline));
                     request.header("Phoenixml-Write-Id", ticket == null ? null : ticket.writeId() + idSuffix);
                     T value = attempts.run(choice.node(), request, reader, state.healthTimeout(), deadline);
                     nodes.answered(choice.node());
-                    discovery.refreshIfDue(choice.node(), deadline);
+                    discovery.refreshIfDue(choice.node(), authorization, deadline);
                     return value;
                 } catch (Failure failure) {
                     Node node = choice.node();
-                    Node leader = learnFrom(node, failure, deadline);
+                    Node leader = learnFrom(node, failure, authorization, deadline);
                     request.prefer(leader);
                     if (failure.kind == Failure.Kind.ANSWERED && (settings.hasUrl() || attempts.hasSeenProxy())) {
                         state.relayed();
@@ -104,14 +132,18 @@ public final class Transport {
                 : Problem.of("CANCELLED", "the thread was interrupted", "clear its interrupt status to continue");
     }
 
+    /** Does nothing on a view. */
     public void close() {
+        if (nodes == viewNodes) {
+            return;
+        }
         closed.countDown();
         connections.close();
         background.close();
     }
 
     /** Updates the pool after a failure, and returns the leader that the node has named, or null. */
-    private Node learnFrom(Node node, Failure failure, Deadline deadline) {
+    private Node learnFrom(Node node, Failure failure, String authorization, Deadline deadline) {
         Problem problem = failure.problem;
         if (problem == null) {
             if (failure.kind != Failure.Kind.FOREIGN && !deadline.hasPassed() && !isCancelled()) {
@@ -121,7 +153,7 @@ public final class Transport {
         }
         nodes.answered(node);
         if (!problem.preventsDiscovery()) {
-            discovery.refreshIfDue(node, deadline);
+            discovery.refreshIfDue(node, authorization, deadline);
         }
         String leader = problem.metadata().get("leader_address");
         return problem.isRetryable() && leader != null ? nodes.learn(leader, node) : null;
