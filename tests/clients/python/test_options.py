@@ -141,6 +141,14 @@ def test_the_environment_overrides_the_context(
     assert login_sent(Client(), nodes) == "key"
 
 
+def test_the_tokens_of_the_command_line_are_not_taken_for_an_api_key(contexts: Path) -> None:
+    session = contexts.with_name("session")
+    session.write_text('{"tokens":{}}')
+    contexts.write_text(f'current = "a"\n[contexts.a]\nsecret_file = "{session}"\nprovider = "corp"\n')
+    with pytest.raises(ValueError, match="login --oidc"):
+        Client()
+
+
 @pytest.mark.parametrize("name", ["ChangeFeed", "Client", "Container", "Transaction"])
 def test_the_blocking_and_the_asyncio_api_have_the_same_methods(name: str) -> None:
     def methods(cls: type) -> dict[str, list[tuple[str, object]]]:

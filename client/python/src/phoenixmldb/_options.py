@@ -272,6 +272,9 @@ def _from_environment(environment: Mapping[str, str], given: ClientOptions) -> _
         if secret is None and (file := variables.get("PHOENIXMLDB_SECRET_FILE")):
             secret = _read_secret(file)
         if secret is None and "secret_file" in context and user in (None, context.get("user")):
+            # That file has a refresh token, which only the CLI may use and no node must receive.
+            if "provider" in context:
+                raise ValueError("the client cannot use the sign-in of `login --oidc`; pass token_callback or api_key")
             user = context.get("user")
             secret = _read_secret(context["secret_file"])
         options["user"] = user
