@@ -1,5 +1,6 @@
 // The frame of the console: navigation, theme, cluster health and the signed-in user.
 
+import { AccessScreen } from "./access/screen.js";
 import { ClusterScreen } from "./cluster/screen.js";
 import { DocumentsScreen } from "./documents/screen.js";
 import { visibleEditor } from "./editor/editor.js";
@@ -12,9 +13,9 @@ import { ApiError, requestJson, session } from "./shared/api.js";
 import { clusterStatus, toneOf } from "./shared/cluster-status.js";
 import { confirmDiscard, openDialog } from "./shared/dialogs.js";
 import { fill, h, patch } from "./shared/dom.js";
-import { capitalize } from "./shared/format.js";
+import { capitalize, visible } from "./shared/format.js";
 import { icon } from "./shared/icons.js";
-import { setCaller } from "./shared/permissions.js";
+import { isAdministrator, setCaller } from "./shared/permissions.js";
 import { parseRoute } from "./shared/routes.js";
 import { forgetUserData, load, save } from "./shared/storage.js";
 import {
@@ -28,7 +29,9 @@ import {
   table,
   toasts,
 } from "./shared/widgets.js";
-import { signIn } from "./sign-in.js";
+import { takeResponse } from "./sign-in/code-flow.js";
+import { useTokens } from "./sign-in/credentials.js";
+import { signIn } from "./sign-in/dialog.js";
 import { StatisticsScreen } from "./statistics/screen.js";
 
 /** @import { Caller, Screen } from "./shared/types.js" */
@@ -41,6 +44,7 @@ const PAGES = [
   { id: "cluster", title: "Cluster", icon: "cluster", create: () => new ClusterScreen() },
   { id: "metrics", title: "Metrics", icon: "chart", create: () => new MetricsScreen() },
   { id: "top-queries", title: "Top queries", icon: "gauge", create: () => new StatisticsScreen() },
+  { id: "access", title: "Access", icon: "key", create: () => new AccessScreen() },
   { id: "api", title: "API", icon: "book", create: () => new ReferenceScreen() },
 ];
 
@@ -64,6 +68,8 @@ const health = h("a", { class: "health", href: "#cluster", hidden: true });
 const account = h("div", "row");
 const themeSwitch = h("div");
 const links = PAGES.map((page) => h("a", { href: `#${page.id}` }, icon(page.icon), page.title));
+const accessLink = links[PAGES.findIndex(({ id }) => id === "access")];
+accessLink.hidden = true;
 
 /** Screens are kept, so that query results survive a visit to another screen. @type {Map<string, Screen>} */
 const screens = new Map();
@@ -138,15 +144,16 @@ function admit(caller) {
   const leave = button("Sign out", signOut, { kind: "quiet", title: "Also clears the query tabs and the history" });
   const name = h(
     "span",
-    { class: "user wide-only", title: `Roles: ${caller.roles.join(", ")}` },
+    { class: "user wide-only", title: `${visible(caller.user)}, with the roles ${caller.roles.join(", ")}` },
     icon("user"),
-    caller.user,
+    h("span", "one-line", visible(caller.name || caller.user)),
   );
-  fill(account, caller.user ? [name, leave] : !caller.open && button("Sign in", promptSignIn));
+  fill(account, caller.user ? [name, leave] : !caller.open && button("Sign in", () => promptSignIn()));
   isAdmitted = true;
   setCaller(caller);
+  accessLink.hidden = !isAdministrator();
   clusterStatus.poll();
-  // Showing the route again would discard the edits of a user whose password was changed meanwhile.
+  // Showing the route again would discard the edits of a user who had to sign in again.
   if (current?.hasUnsavedChanges?.()) return;
   // What a screen offers depends on the caller's grants.
   current?.hide?.();
@@ -154,16 +161,17 @@ function admit(caller) {
   showRoute();
 }
 
-async function promptSignIn() {
+/** @param {unknown} [reason] Why the previous credentials were not accepted. */
+async function promptSignIn(reason) {
   if (isSigningIn) return;
   isSigningIn = true;
-  const caller = await signIn();
+  const caller = await signIn({ reason, keepsPage: Boolean(session.authorization || current?.hasUnsavedChanges?.()) });
   isSigningIn = false;
   if (caller) admit(caller);
 }
 
 async function start() {
-  let reason = "This cluster requires a password or an API key.";
+  let reason = "This cluster requires authentication.";
   try {
     /** @type {Caller} */
     const caller = await requestJson("GET", "/v1/whoami");
@@ -179,10 +187,25 @@ async function start() {
       "user",
       "Sign in to continue",
       reason,
-      button("Sign in", promptSignIn, { kind: "primary" }),
+      button("Sign in", () => promptSignIn(), { kind: "primary" }),
     ),
   );
   promptSignIn();
+}
+
+/** @param {Promise<import("./sign-in/code-flow.js").Tokens>} tokens */
+async function finishSignIn(tokens) {
+  try {
+    admit(await useTokens(await tokens));
+  } catch (error) {
+    promptSignIn(error);
+    await start();
+  }
+}
+
+function closeSignInWindow() {
+  fill(main, emptyState("user", "You can close this window", "The sign-in continues in the console's first window."));
+  close();
 }
 
 fill(
@@ -208,7 +231,7 @@ fill(
   toasts,
 );
 
-session.onRejected = promptSignIn;
+session.requestSignIn = promptSignIn;
 clusterStatus.addEventListener("change", showHealth);
 addEventListener("hashchange", navigate);
 addEventListener("beforeunload", (event) => current?.hasUnsavedChanges?.() && event.preventDefault());
@@ -220,5 +243,8 @@ addEventListener("keydown", (event) => {
   if (isFindKey(event) && !event.defaultPrevented && visibleEditor()?.search()) event.preventDefault();
 });
 applyTheme(load("theme", ""));
+const providerResponse = takeResponse();
 showRoute();
-start();
+if (providerResponse === "forwarded") closeSignInWindow();
+else if (providerResponse) finishSignIn(providerResponse);
+else start();

@@ -8,6 +8,7 @@ import { DocumentPane } from "./document.js";
 import { FolderPane } from "./folder.js";
 import { askDeletedName } from "./history.js";
 import { showIndexes } from "./indexes.js";
+import { labelsOf } from "./labels.js";
 import { showSettings } from "./settings.js";
 import { StructurePane } from "./structure.js";
 import { acceptDrops, showUpload } from "./upload.js";
@@ -19,6 +20,8 @@ export class ContainerPage {
   #document;
   /** @type {StructurePane | undefined} */
   #structure;
+  /** @type {Promise<string[]> | undefined} */
+  #labels;
 
   /** @param {string} name */
   constructor(name) {
@@ -28,16 +31,24 @@ export class ContainerPage {
       else this.list.refresh();
     });
     const mayWrite = may("put", name);
-    const upload = (/** @type {File[]} */ files) =>
-      showUpload({ container: name, folder: this.list.folder, files, onStored: () => this.list.refresh() });
+    const upload = async (/** @type {File[]} */ files) => {
+      const labels = await this.#knownLabels();
+      showUpload({ container: name, folder: this.list.folder, labels, files, onStored: () => this.list.refresh() });
+    };
+    const indexes = async () => showIndexes({ name, labels: await this.#knownLabels() });
+    const settings = async () => {
+      if (!await showSettings(name)) return;
+      this.#labels = undefined;
+      this.#offerLabels();
+    };
     const create = () => location.hash = route("documents", { container: name, folder: this.list.folder, new: "1" });
     const query = () => location.hash = route("query", { text: `subsequence(collection("${name}"), 1, 10)` });
     const tools = h(
       "div",
       "row",
       may("query", name) && button("Query", query, { icon: "terminal", kind: "collapsing" }),
-      button("Indexes", () => showIndexes(name), { icon: "route", kind: "collapsing" }),
-      button("Settings", () => showSettings(name), { icon: "options", kind: "collapsing" }),
+      button("Indexes", indexes, { icon: "route", kind: "collapsing" }),
+      button("Settings", settings, { icon: "options", kind: "collapsing" }),
       button("Recover", () => askDeletedName(name, this.list.folder), { icon: "history", kind: "collapsing" }),
       mayWrite && button("Upload", () => upload([]), { icon: "upload", kind: "collapsing" }),
       mayWrite && button("New document", create, { icon: "plus", kind: "primary collapsing" }),
@@ -84,6 +95,7 @@ export class ContainerPage {
     this.#document = name || parameters.has("new")
       ? new DocumentPane({ container: this.name, folder, name }, listeners)
       : undefined;
+    this.#offerLabels();
     const placeholder = emptyState(
       "file",
       "No document open",
@@ -99,6 +111,19 @@ export class ContainerPage {
   close() {
     this.#structure?.close();
     this.#structure?.element.remove();
+  }
+
+  /** A failure is not remembered. The request that follows it reports what is wrong. */
+  #knownLabels() {
+    return this.#labels ??= labelsOf(this.name).catch(() => {
+      this.#labels = undefined;
+      return [];
+    });
+  }
+
+  async #offerLabels() {
+    const pane = this.#document;
+    if (pane) pane.offerLabels(await this.#knownLabels());
   }
 
   #selectTab() {

@@ -5,7 +5,7 @@ import { ask } from "../shared/dialogs.js";
 import { fill, h } from "../shared/dom.js";
 import { abbreviate, duration, number, size, time } from "../shared/format.js";
 import { icon } from "../shared/icons.js";
-import { may } from "../shared/permissions.js";
+import { may, mayOnAllLabels } from "../shared/permissions.js";
 import { route } from "../shared/routes.js";
 import { sampleOffer } from "../shared/samples.js";
 import {
@@ -130,7 +130,7 @@ export function containerList() {
 
   /** @param {Container} container */
   const row = (
-    { name, documents, bytes, shardKeyPath, compact, colocated, indexes, historyMs, expireAfterMs, createdMs },
+    { name, documents, bytes, shardKeyPath, compact, colocated, indexes, historyMs, expireAfterMs, createdMs, labels },
   ) => [
     h(
       "a",
@@ -153,12 +153,13 @@ export function containerList() {
         icon: "options",
         kind: "quiet icon-only",
       }),
-      RENAME_PERMISSIONS.every((permission) => may(permission, name)) &&
+      RENAME_PERMISSIONS.every((permission) => mayOnAllLabels(permission, { name, labels })) &&
       button(`Rename ${name}`, async () => await renameContainer(name) && refresh(), {
         icon: "pencil",
         kind: "quiet icon-only",
       }),
-      may("container", name) && button(`Delete ${name}`, async () => await deleteContainer(name) && refresh(), {
+      mayOnAllLabels("container", { name, labels }) &&
+      button(`Delete ${name}`, async () => await deleteContainer(name) && refresh(), {
         icon: "trash",
         kind: "quiet icon-only",
       }),

@@ -9,7 +9,7 @@ import { size, time } from "../shared/format.js";
 import { icon } from "../shared/icons.js";
 import { asciiJson, indentJson } from "../shared/json.js";
 import { EDITOR_BYTES_MAX, METADATA_HEADER_BYTES_MAX, VIEW_BYTES_MAX } from "../shared/limits.js";
-import { may } from "../shared/permissions.js";
+import { callerAsAuthor, may } from "../shared/permissions.js";
 import { route } from "../shared/routes.js";
 import {
   badge,
@@ -29,6 +29,7 @@ import {
 import { indentXml } from "../shared/xml.js";
 import { preview } from "./binary.js";
 import { HistoryView } from "./history.js";
+import { authorName, LABEL_KEY, LabelChoice, labelHeader, withoutLabel, writableLabels } from "./labels.js";
 import { MetadataForm } from "./metadata.js";
 import { askTransfer } from "./transfer.js";
 import { TransformView } from "./transform.js";
@@ -56,7 +57,7 @@ export class DocumentPane {
   #info;
   /** A stale version is only shown: it cannot be edited, downloaded, moved or deleted. */
   #isStale = false;
-  #saved = { text: "", metadata: "[]" };
+  #saved = { text: "", metadata: "[]", label: "" };
   #editor = new Editor({
     label: "Document editor",
     language: "xml",
@@ -64,6 +65,7 @@ export class DocumentPane {
     onChange: () => this.#edited(),
   });
   #metadata = new MetadataForm(() => this.#edited());
+  #label = new LabelChoice(() => this.#edited());
   /** The editor, or what stands in for it. @type {HTMLElement} */
   #content = this.#editor.element;
   #nameInput = input({ "aria-label": "Document name", placeholder: "name.xml" });
@@ -100,8 +102,7 @@ export class DocumentPane {
     this.listeners = listeners;
     this.mayWrite = may("put", container);
     this.#metadata.isReadOnly = !this.mayWrite;
-    this.#transferButton.hidden = !this.mayWrite || !may("query", container);
-    this.#deleteButton.hidden = !may("delete", container);
+    if (!name) this.#label.load("", { isReadOnly: !this.mayWrite });
     const back = h("a", {
       class: "button quiet icon-only narrow-only",
       href: route("documents", { container, folder }),
@@ -110,7 +111,7 @@ export class DocumentPane {
     this.element = h(
       "section",
       { class: "card pane", "aria-label": "Document" },
-      h("header", "bar", back, this.#title, this.#unsaved, this.#storedTools, this.#saveButton),
+      h("header", "bar", back, this.#title, this.#unsaved, this.#label.element, this.#storedTools, this.#saveButton),
       h("div", "bar thin", this.#views.element, this.#facts, this.#editorTools),
       this.#staleMark,
       this.#failure,
@@ -126,7 +127,21 @@ export class DocumentPane {
   }
 
   hasUnsavedChanges() {
-    return this.#editor.text !== this.#saved.text || this.#metadata.fingerprint !== this.#saved.metadata;
+    const { text, metadata, label } = this.#edits();
+    return text !== this.#saved.text || metadata !== this.#saved.metadata || label !== this.#saved.label;
+  }
+
+  /** @param {string[]} labels Those of the container. */
+  offerLabels(labels) {
+    const choices = writableLabels(this.container, labels);
+    if (!this.name && choices.length > 0 && !choices.includes(this.#label.value)) {
+      this.#saved.label = this.#label.value = choices[0];
+    }
+    this.#label.offer(choices);
+  }
+
+  #edits() {
+    return { text: this.#editor.text, metadata: this.#metadata.fingerprint, label: this.#label.value };
   }
 
   /** @param {"documents" | "metadata"} resource */
@@ -150,12 +165,14 @@ export class DocumentPane {
       const text = viewableLines(received);
       const at = response.headers.get("Phoenixml-Read-Timestamp") ?? undefined;
       this.#isStale = staleMs !== null;
+      this.mayWrite = may("put", this.container, info.label ?? "");
       this.#metadata.isReadOnly = !this.mayWrite || this.#isStale;
-      this.#metadata.load(
+      this.#metadata.load(withoutLabel(
         response.headers.has("Phoenixml-Metadata-Omitted")
           ? await requestJson("GET", this.#path("metadata"), { parameters: { at, consistency } })
           : JSON.parse(response.headers.get("Phoenixml-Metadata") ?? "{}"),
-      );
+      ));
+      this.#label.load(info.label ?? "", { isReadOnly: this.#metadata.isReadOnly });
       const reason = readOnlyReason(info, (start?.isComplete ?? true) && text.length === received.length);
       // The database does not keep the whitespace of JSON.
       const shown = !reason && languageOf(text) === "json" ? indentJson(text) : text;
@@ -170,7 +187,7 @@ export class DocumentPane {
       );
       this.#transform?.clear();
       this.#info = info;
-      this.#saved = { text: this.#editor.text, metadata: this.#metadata.fingerprint };
+      this.#saved = this.#edits();
       this.#content = binaryView ?? this.#editor.element;
       this.#renderHeader();
       this.#renderBody();
@@ -196,9 +213,16 @@ export class DocumentPane {
           "span",
           { title: `Version ${info.version}` },
           `${info.mediaType ? `${info.mediaType} · ` : ""}${size(info.bytes)} · shard ${info.shard}`,
-          h("span", "wide-only", ` · modified ${time(info.modifiedMs)}`),
+          h(
+            "span",
+            "wide-only",
+            ` · modified ${time(info.modifiedMs)}`,
+            info.author && [" by ", authorName(info.author)],
+          ),
         ),
     );
+    this.#transferButton.hidden = !this.mayWrite || !may("query", this.container, info?.label ?? "");
+    this.#deleteButton.hidden = !may("delete", this.container, info?.label ?? "");
     this.#storedTools.hidden = !info || this.#isStale;
     this.#views.element.hidden = Boolean(this.name) && !info;
     this.#saveButton.hidden = this.#views.element.hidden || !this.mayWrite || this.#isStale;
@@ -239,7 +263,7 @@ export class DocumentPane {
     if (this.#isStale) return;
     const name = this.name || this.#nameInput.value.trim();
     if (this.#info && !overwrite && !this.hasUnsavedChanges()) return toast("No changes to save");
-    const saving = { text: this.#editor.text, metadata: this.#metadata.fingerprint };
+    const saving = this.#edits();
     fill(this.#failure);
     try {
       if (!name) throw new Error("enter a name for the document");
@@ -253,7 +277,9 @@ export class DocumentPane {
       if (saving.text === this.#editor.text) this.#editor.showError(ApiError.from(error), { inline: true });
       return;
     }
-    this.#saved = saving;
+    this.#saved = { ...saving, label: this.#info.label ?? "" };
+    // An overwritten version may have had a label, which the new one keeps.
+    if (this.#label.value === saving.label) this.#label.load(this.#saved.label, { isReadOnly: false });
     this.#transform?.clear();
     // The server normalizes names.
     this.name = this.#info.name;
@@ -275,9 +301,12 @@ export class DocumentPane {
   /** @param {string} name @param {Record<string, string>} condition @returns {Promise<DocumentInfo>} */
   async #write(name, condition) {
     const metadata = this.#metadata.read();
+    // Only the user's choice removes a label. Overwriting must not publish what another user has labeled meanwhile.
+    const label = this.#label.value || (this.#saved.label ? "" : undefined);
     const isContentCurrent = "If-Match" in condition && this.#editor.text === this.#saved.text;
     if (this.#info && (this.#editor.isReadOnly || isContentCurrent)) {
-      return await this.#writeMetadata({ ...this.#info, warnings: [] }, metadata, condition);
+      const labeled = label === undefined ? metadata : { ...metadata, [LABEL_KEY]: label };
+      return await this.#writeMetadata({ ...this.#info, warnings: [] }, labeled, condition);
     }
 
     const header = this.#metadata.fingerprint === this.#saved.metadata ? "" : asciiJson(metadata);
@@ -285,10 +314,17 @@ export class DocumentPane {
     const headers = {
       "Content-Type": TEXT_TYPE,
       ...condition,
+      ...labelHeader(label),
       ...header && fitsHeader && { "Phoenixml-Metadata": header },
     };
+    const stored = await requestJson("PUT", this.#path("documents", name), { body: this.#editor.text, headers });
+    // The response has neither the author nor a label that the put has kept.
     /** @type {DocumentInfo} */
-    const info = await requestJson("PUT", this.#path("documents", name), { body: this.#editor.text, headers });
+    const info = { ...stored, author: callerAsAuthor() };
+    if (label === undefined && Object.keys(condition).length === 0) {
+      const response = await request("HEAD", this.#path("documents", info.name)).catch(() => undefined);
+      info.label = response?.headers.get("Phoenixml-Label") ?? undefined;
+    }
     if (fitsHeader) return info;
     // If the second write fails, the next save must build on the first.
     this.#info = info;
@@ -298,7 +334,8 @@ export class DocumentPane {
   /** @param {DocumentInfo} info @param {Record<string, string>} metadata @param {Record<string, string>} condition */
   async #writeMetadata(info, metadata, condition) {
     const response = await request("PUT", this.#path("metadata", info.name), { json: metadata, headers: condition });
-    return { ...info, version: versionOf(response) ?? "", modifiedMs: Date.now() };
+    const label = (await response.json())[LABEL_KEY];
+    return { ...info, version: versionOf(response) ?? "", modifiedMs: Date.now(), label, author: callerAsAuthor() };
   }
 
   async #download() {
@@ -325,7 +362,7 @@ export class DocumentPane {
       submit: () => request("DELETE", this.#path("documents"), { headers: ifVersion(this.#info?.version) }),
     });
     if (!isDeleted) return;
-    this.#saved = { text: this.#editor.text, metadata: this.#metadata.fingerprint };
+    this.#saved = this.#edits();
     toast("Deleted");
     this.listeners.onDeleted();
   }

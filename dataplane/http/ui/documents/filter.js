@@ -10,7 +10,7 @@ import { PAGE_ITEMS } from "../shared/limits.js";
  * @property {"name" | "words" | "xpath"} mode
  * @property {string} text
  * @property {"name" | "modified" | "size"} order
- * @typedef {{name: string, bytes: number, version: string}} Hit
+ * @typedef {{name: string, bytes: number, version: string, label?: string}} Hit
  */
 
 const PROLOG = /^(?:\s*declare\s+(?:namespace\s[^=]*=|default\s+element\s+namespace)\s*(?:"[^"]*"|'[^']*')\s*;)*/;
@@ -95,10 +95,11 @@ export async function findHits(filter, { offset, at, consistency, signal }) {
     `for $document in ${documents}
 let $name := dbxml:metadata($document, "dbxml:name")
 order by ${ORDER_KEYS[filter.order]}$name
-return concat(dbxml:metadata($document, "dbxml:size"), " ", dbxml:metadata($document, "dbxml:version"), " ", $name)`);
+return concat(dbxml:metadata($document, "dbxml:size"), " ", dbxml:metadata($document, "dbxml:version"), " ",
+  dbxml:metadata($document, "dbxml:label"), " ", $name)`);
   const { items } = await run({ ...request, offset, at, consistency, limit: PAGE_ITEMS }, signal);
   return items.map((/** @type {{text: string}} */ { text }) => {
-    const [bytes, version, ...name] = text.split(" ");
-    return { name: name.join(" "), bytes: Number(bytes), version };
+    const [bytes, version, label, ...name] = text.split(" ");
+    return { name: name.join(" "), bytes: Number(bytes), version, label };
   });
 }

@@ -9,6 +9,7 @@ import { may } from "../shared/permissions.js";
 import { route } from "../shared/routes.js";
 import { button, emptyState, errorNotice, input, loading, select, staleNotice } from "../shared/widgets.js";
 import { countHits, findHits, firstHint, needsQuery } from "./filter.js";
+import { labelBadge } from "./labels.js";
 import { Selection } from "./selection.js";
 
 /** @import { Filter, Hit } from "./filter.js" */
@@ -202,7 +203,7 @@ export class FolderPane {
     const { container, folder } = this;
     fill(this.#summary, summary);
     const label = (/** @type {string} */ name) => h("span", "grow", name.slice(folder.length));
-    const isSelectable = may("delete", container) && staleMs === undefined;
+    const isSelectable = (/** @type {Hit} */ hit) => may("delete", container, hit.label ?? "") && staleMs === undefined;
     /** @type {HTMLElement[]} */
     const rows = [
       ...folders.map((prefix) =>
@@ -213,17 +214,18 @@ export class FolderPane {
           label(prefix.slice(0, -1)),
         )
       ),
-      ...documents.map(({ name, bytes, version }) =>
+      ...documents.map((hit) =>
         h(
           "div",
           "entry-row",
-          isSelectable && this.selection.checkbox({ name, version }),
+          isSelectable(hit) && this.selection.checkbox(hit),
           h(
             "a",
-            { class: "entry", "data-name": name, href: route("documents", { container, folder, name }) },
-            !isSelectable && icon("file"),
-            label(name),
-            h("small", "muted", size(bytes)),
+            { class: "entry", "data-name": hit.name, href: route("documents", { container, folder, name: hit.name }) },
+            !isSelectable(hit) && icon("file"),
+            label(hit.name),
+            labelBadge(hit.label),
+            h("small", "muted", size(hit.bytes)),
           ),
         )
       ),

@@ -9,12 +9,35 @@ import { indentJson } from "../shared/json.js";
 import { EDITOR_BYTES_MAX, PAGE_ITEMS } from "../shared/limits.js";
 import { may } from "../shared/permissions.js";
 import { documentRoute } from "../shared/routes.js";
-import { badge, button, errorNotice, field, input, loading, numeric, secondary, table } from "../shared/widgets.js";
+import {
+  badge,
+  button,
+  errorNotice,
+  field,
+  input,
+  loading,
+  notice,
+  numeric,
+  secondary,
+  table,
+} from "../shared/widgets.js";
 import { isText } from "./binary.js";
 import { difference } from "./difference.js";
+import { authorName, labelBadge } from "./labels.js";
 import { contentAt, metadataAt, restore } from "./versions.js";
 
 /** @import { DocumentVersion, Violation } from "../shared/types.js" */
+
+/** The columns that are shown if a version has a value for them. */
+const DETAILS = [
+  { column: secondary("Author"), cell: (/** @type {DocumentVersion} */ { author }) => authorName(author) },
+  { column: "Label", cell: (/** @type {DocumentVersion} */ { label }) => labelBadge(label) },
+];
+/** It would push the buttons out of view beside the other details. */
+const VERSION = {
+  column: secondary("Version"),
+  cell: (/** @type {DocumentVersion} */ { version }) => h("code", "", version),
+};
 
 /** A deleted document is not listed, so it is opened by name. @param {string} container @param {string} folder */
 export async function askDeletedName(container, folder) {
@@ -55,13 +78,15 @@ export class HistoryView {
       const { versions, more } = await requestJson("GET", target, { parameters: { before, limit: PAGE_ITEMS } });
       this.#versions.push(...versions);
       if (this.#versions.length === 0) return fill(this.#list, h("p", "padded muted", "No versions are retained."));
-      const columns = ["From", "To", "Modified", secondary("Version"), numeric("Size"), {
+      const present = DETAILS.filter(({ cell }) => this.#versions.some(cell));
+      const details = present.length > 0 ? present : [VERSION];
+      const columns = ["From", "To", "Modified", ...details.map(({ column }) => column), numeric("Size"), {
         title: "",
         class: "actions",
       }];
       fill(
         this.#list,
-        table(columns, this.#versions.map((version, index) => this.#row(version, index))),
+        table(columns, this.#versions.map((version, index) => this.#row(version, index, details))),
         more && h("div", "more", button("Show older versions", () => this.#loadPage())),
       );
       if (!before) this.#compare();
@@ -70,8 +95,8 @@ export class HistoryView {
     }
   }
 
-  /** @param {DocumentVersion} version @param {number} index */
-  #row(version, index) {
+  /** @param {DocumentVersion} version @param {number} index @param {typeof DETAILS} details */
+  #row(version, index, details) {
     const choice = (/** @type {"From" | "To"} */ side) =>
       h("input", {
         type: "radio",
@@ -83,11 +108,12 @@ export class HistoryView {
           this.#compare();
         },
       });
-    const cells = [choice("From"), choice("To"), time(version.modifiedMs), h("code", "", version.version)];
+    const modified = h("span", { title: `Version ${version.version}` }, time(version.modifiedMs));
+    const cells = [choice("From"), choice("To"), modified, ...details.map(({ cell }) => cell(version))];
     if (version.type === "delete") return [...cells, "–", badge("deleted", "bad")];
     const action = index === 0
       ? badge("current", "good")
-      : may("put", this.container) && button("Restore", () => this.#restore(version));
+      : may("put", this.container, this.#versions[0].label ?? "") && button("Restore", () => this.#restore(version));
     return [...cells, size(version.bytes), action];
   }
 
@@ -128,10 +154,15 @@ export class HistoryView {
   async #restore(version) {
     /** @type {Violation[]} */
     let warnings = [];
+    const { label } = this.#versions[0];
     const isRestored = await ask({
       title: "Restore this version?",
       content: [
         h("p", "", `The content and metadata of ${time(version.modifiedMs)} will be stored as a new version.`),
+        label !== version.label &&
+        (label
+          ? h("p", "", "The document keeps its current label, ", h("strong", "", label), ".")
+          : notice("warn", `This version has the label ${version.label}, but the document stays unlabeled`)),
         this.editor.hasUnsavedChanges() && h("p", "", "Your unsaved edits will be discarded."),
       ],
       action: "Restore version",

@@ -5,7 +5,7 @@ import { ask, openDialog } from "../shared/dialogs.js";
 import { debounce, fill, h, patch } from "../shared/dom.js";
 import { capitalize, plural, shellQuote } from "../shared/format.js";
 import { VECTOR_DIMENSIONS_MAX } from "../shared/limits.js";
-import { may } from "../shared/permissions.js";
+import { mayOnAllLabels } from "../shared/permissions.js";
 import { badge, button, errorNotice, field, input, loading, notice, select, table } from "../shared/widgets.js";
 
 /** @import { Index } from "../shared/types.js" */
@@ -49,9 +49,9 @@ function failureNotice(container, { name, failure = "", enforced }) {
   );
 }
 
-/** @param {string} container */
-export function showIndexes(container) {
-  const mayChange = may("container", container);
+/** @param {{name: string, labels: string[]}} container */
+export function showIndexes({ name: container, labels }) {
+  const mayChange = mayOnAllLabels("container", { name: container, labels });
   const list = h("div", "framed", loading());
   const failedBuilds = h("div", { class: "stack tight", hidden: true });
   const failure = h("div");

@@ -2,6 +2,7 @@
 
 import { fill, h } from "../shared/dom.js";
 import { button, input } from "../shared/widgets.js";
+import { LABEL_KEY } from "./labels.js";
 
 export class MetadataForm {
   /** @type {[key: string, value: string][]} */
@@ -42,6 +43,9 @@ export class MetadataForm {
   /** @returns {Record<string, string>} */
   read() {
     const keys = this.#filled().map(([key]) => key);
+    if (keys.includes(LABEL_KEY)) {
+      throw new Error(`the metadata key "${LABEL_KEY}" is reserved; choose a label instead`);
+    }
     const repeated = keys.find((key, index) => keys.indexOf(key) !== index);
     if (repeated !== undefined) throw new Error(`the metadata key "${repeated}" occurs twice`);
     return Object.fromEntries(this.#filled());

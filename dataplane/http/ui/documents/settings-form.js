@@ -3,6 +3,7 @@
 import { h } from "../shared/dom.js";
 import { PERIOD_UNITS } from "../shared/format.js";
 import { button, checkbox, field, input, select } from "../shared/widgets.js";
+import { labelBadge } from "./labels.js";
 
 /** @import { Container, ContainerSettings } from "../shared/types.js" */
 
@@ -82,6 +83,7 @@ export class SettingsForm {
   #mode;
   #ignored;
   #reload = input({ type: "checkbox" });
+  #newLabels = input({ placeholder: "embargo" });
   #namespaces;
   #initial;
 
@@ -130,6 +132,15 @@ export class SettingsForm {
           checkbox("Read the schemas again, to apply edits of their documents", this.#reload),
       ),
       group("Default namespaces of queries", this.#namespaces.element),
+      group(
+        "Labels",
+        h("div", "row tight wrapping", container.labels?.map(labelBadge)),
+        field(
+          "Add labels",
+          this.#newLabels,
+          "Separated by commas. Only roles with a grant on a label see its documents. A label cannot be removed.",
+        ),
+      ),
     );
     this.#initial = { values: this.#values(), namespaces: this.#namespaces.read() };
   }
@@ -163,6 +174,7 @@ export class SettingsForm {
     const changes = { ...Object.fromEntries(changed), ...prefixes.length > 0 && { namespaces } };
     // A new Schematron schema would otherwise start with its default phase, although the form shows another.
     if (changes.schematron) changes.schematronPhase = this.#values().schematronPhase;
-    return changes;
+    const addLabels = this.#newLabels.value.split(",").map((label) => label.trim()).filter(Boolean);
+    return addLabels.length > 0 ? { ...changes, addLabels } : changes;
   }
 }

@@ -4,8 +4,8 @@ import { ApiError, path, request, requestJson } from "../shared/api.js";
 import { ask, openDialog } from "../shared/dialogs.js";
 import { h } from "../shared/dom.js";
 import { abbreviate, time, visible } from "../shared/format.js";
-import { may } from "../shared/permissions.js";
-import { toast } from "../shared/widgets.js";
+import { mayOnAllLabels } from "../shared/permissions.js";
+import { factList, toast } from "../shared/widgets.js";
 import { SettingsForm } from "./settings-form.js";
 
 /** @import { Container, ContainerSettings } from "../shared/types.js" */
@@ -13,13 +13,12 @@ import { SettingsForm } from "./settings-form.js";
 /** What was fixed when the container was created. @param {Container} container */
 function fixedOptions({ shardKeyPath, compact, colocated, preserveWhitespace, createdMs }) {
   const companions = colocated ? `, with ${abbreviate(colocated).join(", ")}` : "";
-  const facts = [
+  return factList([
     ["Shard key", visible(shardKeyPath ?? "Document name")],
     ["Placement", `${compact ? "Compact" : "Spread"}${companions}`],
     ["Whitespace", preserveWhitespace ? "Preserved" : "Stripped"],
     ["Created", time(createdMs)],
-  ];
-  return h("dl", "facts", facts.map(([term, value]) => h("div", "", h("dt", "", term), h("dd", "", value))));
+  ]);
 }
 
 /**
@@ -49,9 +48,10 @@ export async function showSettings(name) {
   const container = await requestJson("GET", target);
   const form = new SettingsForm(container);
   const title = `Settings of ${name}`;
-  if (!may("container", name)) {
+  if (!mayOnAllLabels("container", container)) {
     form.element.disabled = true;
-    const reason = h("small", "muted", `Changing the settings needs the grant container:${name}.`);
+    const grant = `container:${name}${container.labels ? "@*" : ""}`;
+    const reason = h("small", "muted", `Changing the settings needs the grant ${grant}.`);
     openDialog(title, "wide", h("div", "stack", fixedOptions(container), form.element, reason));
     return false;
   }

@@ -25,7 +25,7 @@ export async function askTransfer({ container, name }) {
   await ask({
     title: "Move or copy this document",
     content: [
-      field("New name", newName, "The stored version is used, with its metadata. A slash separates folders."),
+      field("New name", newName, "The stored version is used, with its metadata and label. A slash separates folders."),
       checkbox("Keep the original", keep),
       checkbox("Replace an existing document", overwrite),
     ],

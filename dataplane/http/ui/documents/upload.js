@@ -7,8 +7,9 @@ import { number, plural, size } from "../shared/format.js";
 import { icon } from "../shared/icons.js";
 import { SCHEMA_WARNINGS_MAX } from "../shared/limits.js";
 import { violationList } from "../shared/violations.js";
-import { appendPaged, button, checkbox, input, notice } from "../shared/widgets.js";
+import { appendPaged, button, checkbox, field, input, notice, select } from "../shared/widgets.js";
 import { binaryTypeOf, parsedTypeOf } from "./binary.js";
+import { labelHeader, writableLabels } from "./labels.js";
 
 /** Browsers open six connections to a host. The rest stay free for the page. */
 const CONCURRENT_UPLOADS = 4;
@@ -29,9 +30,11 @@ export function acceptDrops(target, onDrop) {
   });
 }
 
-/** @param {{container: string, folder: string, files: File[], onStored: () => void}} upload */
-export function showUpload({ container, folder, files, onStored }) {
+/** @param {{container: string, folder: string, labels: string[], files: File[], onStored: () => void}} upload */
+export function showUpload({ container, folder, labels, files, onStored }) {
   const replace = input({ type: "checkbox" });
+  const choices = writableLabels(container, labels);
+  const label = select(choices.map((label) => [label, label || "No label"]), choices[0]);
   const selection = h("p", { role: "status" });
   const outcome = h("div", "stack");
   const chooser = (/** @type {string} */ label, /** @type {boolean} */ isFolder) => {
@@ -67,6 +70,7 @@ export function showUpload({ container, folder, files, onStored }) {
       "stack",
       destination,
       zone,
+      choices.some(Boolean) && field("Label", label, "Without a label, a document that is replaced keeps its own."),
       checkbox("Replace existing documents", replace),
       outcome,
       h("div", "dialog-actions", start),
@@ -90,7 +94,7 @@ export function showUpload({ container, folder, files, onStored }) {
   async function uploadAll() {
     const pending = files.toReversed();
     const progress = h("progress", { max: files.length, value: 0, "aria-label": "Upload progress" });
-    const condition = replace.checked ? {} : ifVersion(undefined);
+    const headers = { ...!replace.checked && ifVersion(undefined), ...labelHeader(label.value || undefined) };
     /** @type {{name: string, message: string}[]} */
     const failures = [];
     /** @type {import("../shared/types.js").Violation[]} */
@@ -106,7 +110,7 @@ export function showUpload({ container, folder, files, onStored }) {
           // The raw bytes are sent, so that the server detects their encoding.
           const info = await requestJson("PUT", path`/v1/containers/${container}/documents/${name}`, {
             body: file,
-            headers: { "Content-Type": mediaType ?? parsedTypeOf(file), ...condition },
+            headers: { "Content-Type": mediaType ?? parsedTypeOf(file), ...headers },
             parameters: { binary: mediaType ? true : undefined },
           });
           if (!info.warnings) continue;

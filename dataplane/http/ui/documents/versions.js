@@ -4,6 +4,7 @@ import { ifVersion, path, request, requestJson } from "../shared/api.js";
 import { asciiJson } from "../shared/json.js";
 import { METADATA_HEADER_BYTES_MAX } from "../shared/limits.js";
 import { base64Of } from "./binary.js";
+import { labelHeader, withoutLabel } from "./labels.js";
 
 /** @import { DocumentVersion } from "../shared/types.js" */
 
@@ -13,25 +14,27 @@ export function contentAt(container, { name, version }, signal) {
 }
 
 /** @param {string} container @param {DocumentVersion} version @param {AbortSignal} [signal] @returns {Promise<Record<string, string>>} */
-export function metadataAt(container, { name, version }, signal) {
+export async function metadataAt(container, { name, version }, signal) {
   const target = path`/v1/containers/${container}/metadata/${name}`;
-  return requestJson("GET", target, { parameters: { at: version }, signal });
+  return withoutLabel(await requestJson("GET", target, { parameters: { at: version }, signal }));
 }
 
 /**
- * Stores `wanted` as a new version, unless the document has changed since `newest`.
+ * Stores `wanted` as a new version, unless the document has changed since `newest`. It gets the label of `newest`,
+ * so that restoring never publishes a document.
  * @param {string} container @param {DocumentVersion} wanted @param {DocumentVersion} newest
  * @returns {Promise<{warnings?: import("../shared/types.js").Violation[]}>}
  */
 export async function restore(container, wanted, newest) {
   const { name, mediaType } = wanted;
+  const { label } = newest;
   const current = newest.type === "put" ? newest.version : undefined;
   const metadata = await metadataAt(container, wanted);
   const response = await contentAt(container, wanted);
   const header = asciiJson(metadata);
   if (header.length > METADATA_HEADER_BYTES_MAX) {
     const content = mediaType ? { contentBase64: await base64Of(response) } : { content: await response.text() };
-    const put = { op: "put", container, name, ...content, mediaType, metadata, ifVersion: current ?? "0" };
+    const put = { op: "put", container, name, ...content, mediaType, metadata, label, ifVersion: current ?? "0" };
     return await requestJson("POST", "/v1/batch", { json: { operations: [put] } });
   }
   return await requestJson("PUT", path`/v1/containers/${container}/documents/${name}`, {
@@ -40,6 +43,7 @@ export async function restore(container, wanted, newest) {
     headers: {
       "Content-Type": mediaType ?? "application/octet-stream; charset=utf-8",
       "Phoenixml-Metadata": header,
+      ...labelHeader(label),
       ...ifVersion(current),
     },
   });

@@ -5,16 +5,17 @@ import { KEYWORDS } from "./xquery-mode.js";
 
 /** @import { NodeName, PathNode } from "../shared/vocabulary.js" */
 
-const COMMON_FUNCTIONS = `avg collection concat contains count current-date current-dateTime data dbxml:binary-doc
-  dbxml:containers dbxml:copy dbxml:delete dbxml:json-append dbxml:json-merge dbxml:json-remove dbxml:json-set
-  dbxml:metadata dbxml:move dbxml:put dbxml:remove-metadata dbxml:set-metadata dbxml:similarity dbxml:user dbxml:uuid
-  dbxml:vector distinct-values doc document-uri empty ends-with exists fn:hash format-date format-number ft:contains
-  ft:mark ft:score ft:snippets ft:words hash head last local-name lower-case map:keys map:merge matches max min name
-  normalize-space not number parse-json position replace request:cookie request:cookie-names request:header
-  request:header-names request:method request:parameter request:parameter-names request:path request:query
-  rest:base-uri rest:uri reverse round serialize sort starts-with string string-join string-length subsequence substring
-  substring-after substring-before sum tail tokenize upper-case web:cookie web:create-url web:decode-url web:encode-url
-  web:error web:redirect web:response-header xs:date xs:dateTime xs:decimal xs:integer`.split(/\s+/);
+const COMMON_FUNCTIONS = `avg collection concat contains count current-date current-dateTime data dbxml:author
+  dbxml:binary-doc dbxml:containers dbxml:copy dbxml:delete dbxml:json-append dbxml:json-merge dbxml:json-remove
+  dbxml:json-set dbxml:label dbxml:metadata dbxml:move dbxml:put dbxml:remove-metadata dbxml:set-label
+  dbxml:set-metadata dbxml:similarity dbxml:user dbxml:uuid dbxml:vector distinct-values doc document-uri empty
+  ends-with exists fn:hash format-date format-number ft:contains ft:mark ft:score ft:snippets ft:words hash head last
+  local-name lower-case map:keys map:merge matches max min name normalize-space not number parse-json position replace
+  request:cookie request:cookie-names request:header request:header-names request:method request:parameter
+  request:parameter-names request:path request:query rest:base-uri rest:uri reverse round serialize sort starts-with
+  string string-join string-length subsequence substring substring-after substring-before sum tail tokenize upper-case
+  web:cookie web:create-url web:decode-url web:encode-url web:error web:redirect web:response-header xs:date xs:dateTime
+  xs:decimal xs:integer`.split(/\s+/);
 
 const ANNOTATIONS = `dbxml:public dbxml:role output:media-type output:method private rest:DELETE rest:GET rest:HEAD
   rest:OPTIONS rest:PATCH rest:POST rest:PUT rest:consumes rest:cookie-param rest:error rest:error-param rest:form-param

@@ -95,7 +95,7 @@ function profileView(summary) {
     return emptyState(
       "cluster",
       "No shard profile",
-      "Run a query that reads a container to see the work of each shard.",
+      "Run a query that reads a container to see the work of each shard. This needs all labels of the container.",
     );
   }
   const slowestUs = Math.max(...summary.shards.map((shard) => shard.elapsedUs), 1);

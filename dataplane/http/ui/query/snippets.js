@@ -129,7 +129,7 @@ function curl({ query, variables, container, consistency, jsonNodes, timeoutS },
   return [
     `curl ${shellQuote(url.href)}`,
     location.protocol === "https:" && "--cacert ca.crt",
-    session.authorization && "--user USER",
+    session.authorization && (session.hasToken ? '-H "Authorization: Bearer $TOKEN"' : "--user USER"),
     `-H 'Content-Type: application/${variables ? "json" : "xquery"}'`,
     variables && "-H 'Accept: text/plain'",
     `--data-raw ${shellQuote(variables ? JSON.stringify({ query, variables }, null, 2) : query)}`,

@@ -22,6 +22,10 @@ const PHRASES = [
   [/use put --binary, or \?binary=true in HTTP/, "upload it as a file"],
   [/container info names the schemas/, "the container's Settings name its schemas"],
   [/^log in with phoenixmldb-cluster login NAME; or, /, "sign in, or, "],
+  [/, for example with: phoenixmldb-cluster login --oidc/, " by signing in again"],
+  [/run: phoenixmldb-cluster oidc map .*/, "map a group to a role on the Access screen"],
+  [/: phoenixmldb-cluster oidc (ls|add --help)$/, " on the Access screen"],
+  [/(retry in 10 seconds), then run: phoenixmldb-cluster doctor/, "$1"],
   [/^GET \/v1\/\w+ lists the/, "the Modules screen lists the"],
 ];
 

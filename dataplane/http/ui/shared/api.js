@@ -35,10 +35,19 @@ export class ApiError extends Error {
  * @property {BodyInit} [body]
  * @property {AbortSignal} [signal]
  * @property {RequestRedirect} [redirect]
+ * @property {string} [authorization] Instead of the session's credentials; empty for none.
  */
 
-/** The `Authorization` header lives only here, so a reload signs the user out. */
-export const session = { authorization: "", onRejected: () => {} };
+/** Credentials live only in memory, so a reload signs the user out. */
+export const session = {
+  authorization: "",
+  /** The credentials are the token of an identity provider. */
+  hasToken: false,
+  /** Runs before each request, to replace an expired token. @type {(() => unknown) | undefined} */
+  prepare: undefined,
+  /** @type {(reason?: ApiError) => void} */
+  requestSignIn: () => {},
+};
 
 /**
  * A template tag that percent-encodes each value as one path segment.
@@ -62,7 +71,9 @@ export function nodeUrl(target) {
 }
 
 /** Sends a request and returns the response, whatever its status. @param {string} method @param {string} target @param {Options} options */
-export async function send(method, target, { parameters = {}, headers, json, body, signal, redirect } = {}) {
+export async function send(method, target, options = {}) {
+  if (options.authorization === undefined) await session.prepare?.();
+  const { parameters = {}, headers, json, body, signal, redirect, authorization = session.authorization } = options;
   const url = new URL(nodeUrl(target));
   for (const [name, value] of parameters instanceof URLSearchParams ? parameters : Object.entries(parameters)) {
     if (value !== undefined) url.searchParams.append(name, String(value));
@@ -70,7 +81,7 @@ export async function send(method, target, { parameters = {}, headers, json, bod
   const request = new Request(url, {
     method,
     headers: {
-      ...session.authorization && { Authorization: session.authorization },
+      ...authorization && { Authorization: authorization },
       ...json !== undefined && { "Content-Type": "application/json" },
       ...headers,
     },
@@ -91,18 +102,22 @@ export async function send(method, target, { parameters = {}, headers, json, bod
 /** Like `send`, but throws an `ApiError` for a failure. @param {string} method @param {string} target @param {Options} [options] */
 export async function request(method, target, options) {
   // With a key, a write is applied once even if a proxy repeats it.
-  const isWrite = method !== "GET" && !["/v1/query", "/v1/explain"].includes(target);
+  const isWrite = !["GET", "HEAD"].includes(method) &&
+    !["/v1/query", "/v1/explain", "/v1/token-check"].includes(target);
   const headers = { ...isWrite && { "Idempotency-Key": randomId() }, ...options?.headers };
   const response = await send(method, target, { ...options, headers });
   if (response.ok) return response;
-  if (response.status === 401) session.onRejected();
   const problem = await response.json().catch(() => null);
   // A proxy in front of the node answers in a format of its own.
-  throw new ApiError(
+  const error = new ApiError(
     problem?.detail
       ? problem
       : { detail: `the server answered with status ${response.status}`, status: response.status },
   );
+  if (response.status === 401 && options?.authorization === undefined) {
+    session.requestSignIn(session.hasToken ? error : undefined);
+  }
+  throw error;
 }
 
 /** @param {string} method @param {string} target @param {Options} [options] @returns {Promise<any>} */

@@ -90,3 +90,9 @@ export const VECTOR_DIMENSIONS_MAX = 4096;
 
 /** Paths that the Structure tab shows at first: a row with its links has dozens of elements. */
 export const STRUCTURE_ROWS = 300;
+
+/** An identity provider that takes longer to issue a token is treated as unreachable. */
+export const PROVIDER_TIMEOUT_MS = 15_000;
+
+/** A provider's error description comes from the address, and can have any length. */
+export const PROVIDER_TEXT_CHARACTERS_MAX = 500;

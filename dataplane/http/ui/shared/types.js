@@ -4,15 +4,17 @@
  * @typedef {{name: string, documents?: number, bytes?: number, shardKeyPath?: string, indexes: string[],
  *   createdMs: number, historyMs?: number, expireAfterMs?: number, compact?: boolean, colocated?: string[],
  *   preserveWhitespace: boolean, xmlSchema?: string, jsonSchema?: string, schematron?: string, schematronPhase?: string,
- *   ignoredChecks?: string[], validationMode?: string, namespaces?: Record<string, string>}} Container
+ *   ignoredChecks?: string[], validationMode?: string, namespaces?: Record<string, string>,
+ *   labels?: string[]}} Container
  * @typedef {{historyMs?: number, expireAfterMs?: number, xmlSchema?: string | null, jsonSchema?: string | null,
  *   schematron?: string | null, schematronPhase?: string | null, ignoredChecks?: string[], validationMode?: string,
- *   namespaces?: Record<string, string | null>}} ContainerSettings
+ *   namespaces?: Record<string, string | null>, addLabels?: string[]}} ContainerSettings
+ * @typedef {{id: string, name?: string}} Author
  * @typedef {{document: string, path: string, line?: number, reason: string}} Violation
  * @typedef {{type: "put" | "delete", name: string, version: string, modifiedMs: number, bytes: number,
- *   contentHash: string, mediaType?: string}} DocumentVersion
+ *   contentHash: string, mediaType?: string, label?: string, author?: Author}} DocumentVersion
  * @typedef {{name: string, version: string, bytes: number, modifiedMs: number, shard: number,
- *   mediaType?: string, warnings?: Violation[]}} DocumentInfo
+ *   mediaType?: string, label?: string, author?: Author, warnings?: Violation[]}} DocumentInfo
  * @typedef {{name: string, definition: string, state: string, failure?: string, automatic?: boolean,
  *   outdated?: boolean, enforced?: boolean, unfit?: number}} Index
  * @typedef {{kind: string, text: string, document?: string}} Item
@@ -32,7 +34,17 @@
  * @typedef {{name: string, path: string, version: string, modifiedMs: number, modules?: string[],
  *   staticFiles?: number}} Application
  * @typedef {{id: string, node: string, ageMs: number, items: number, peerAddress: string, text: string}} RunningQuery
- * @typedef {{user: string, roles: string[], grants: string[], open: boolean, loginRequired: boolean}} Caller
+ * @typedef {{user: string, name?: string, groups?: string[], roles: string[], grants: string[], open: boolean,
+ *   loginRequired: boolean}} Caller
+ * @typedef {{name: string, roles: string[], hasPassword: boolean, keys: number, sinceMs: number}} User
+ * @typedef {{name: string, grants: string[], builtIn: boolean}} Role
+ * @typedef {{issuer: string, audience?: string, clientId?: string, rolesClaim?: string, subjectClaim?: string,
+ *   nameClaim?: string, scopes?: string[], loginParameters?: Record<string, string>, idTokens?: boolean,
+ *   ca?: string}} ProviderSettings
+ * @typedef {{name: string, settings: ProviderSettings, mappings: {group: string, roles: string[]}[],
+ *   keyIds: string[]}} Provider
+ * @typedef {{name: string, issuer: string, clientId: string, authorizationEndpoint: string, tokenEndpoint: string,
+ *   scopes: string[], loginParameters: Record<string, string>, idTokens: boolean}} SignInProvider
  * @typedef {{readsPerS: number, writesPerS: number, queriesPerS: number, writeP99Ms: number, cpuPercent: number,
  *   memoryBytes: number, diskUsedBytes: number, diskTotalBytes: number}} NodeLoad
  * @typedef {{name: string, state: string, reason: string, cause?: string, controlRole: string, data: boolean,

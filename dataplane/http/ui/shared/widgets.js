@@ -119,6 +119,11 @@ export function card(title, tools, ...content) {
   );
 }
 
+/** @param {[term: string, value: Children][]} facts */
+export function factList(facts) {
+  return h("dl", "facts", facts.map(([term, value]) => h("div", "", h("dt", "", term), h("dd", "", value))));
+}
+
 /** @param {string} label @param {HTMLElement} control @param {string} [hint] */
 export function field(label, control, hint) {
   return h("div", "field", h("label", "", h("span", "", label), control), hint && h("small", "", hint));
