@@ -1,4 +1,4 @@
-//! Authentication and authorization: users, roles and API keys.
+//! Authentication and authorization: users, roles, API keys and identity providers.
 
 use crate::encryption::refuse;
 use crate::limits::MESSAGE_BYTES_MAX;
@@ -6,11 +6,12 @@ use crate::sign_in::Channel;
 use crate::{Client, ClientError};
 use phoenixmldb_proto::admin::access_service_client::AccessServiceClient;
 use phoenixmldb_proto::admin::{
-    AddUserRequest, AllowHostsRequest, ChangePasswordRequest, CreateCertificateRequest, CreateKeyRequest,
-    CreateKeyResponse, ExportAccessRequest, ExportAccessResponse, GetAuthoritiesRequest, ImportAccessRequest,
-    ImportAccessResponse, KeyInfo, ListKeysRequest, ListRolesRequest, ListUsersRequest, RemoveKeyRequest,
-    RemoveRoleRequest, RemoveUserRequest, RequireLoginRequest, RoleInfo, SetRoleRequest, SetUserRequest, UserInfo,
-    WhoAmIRequest, WhoAmIResponse,
+    AddUserRequest, AllowHostsRequest, ChangePasswordRequest, CheckTokenRequest, CheckTokenResponse,
+    CreateCertificateRequest, CreateKeyRequest, CreateKeyResponse, ExportAccessRequest, ExportAccessResponse,
+    GetAuthoritiesRequest, GetSignInRequest, ImportAccessRequest, ImportAccessResponse, KeyInfo, ListKeysRequest,
+    ListProvidersRequest, ListRolesRequest, ListUsersRequest, MapGroupRequest, ProviderInfo, ProviderSettings,
+    RemoveKeyRequest, RemoveProviderRequest, RemoveRoleRequest, RemoveUserRequest, RequireLoginRequest, RoleInfo,
+    SetProviderRequest, SetRoleRequest, SetUserRequest, SignInProvider, UserInfo, WhoAmIRequest, WhoAmIResponse,
 };
 use phoenixmldb_tls::{fingerprint, new_key};
 use std::time::Duration;
@@ -176,6 +177,71 @@ impl Client {
         self.run(None, |channel| {
             let request = self.request(message.clone());
             async move { Ok(access(channel).remove_key(request).await?.into_inner().missing_nodes) }
+        })
+        .await
+    }
+
+    /// Lists the identity providers, with their mapped groups.
+    pub async fn list_providers(&self) -> Result<Vec<ProviderInfo>, ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(ListProvidersRequest {});
+            async move { Ok(access(channel).list_providers(request).await?.into_inner().providers) }
+        })
+        .await
+    }
+
+    /// Adds an OpenID Connect provider, or replaces its settings.
+    ///
+    /// Errors: `REFUSED` if its keys cannot be fetched, or the name belongs to another issuer.
+    pub async fn set_provider(&self, name: &str, settings: ProviderSettings) -> Result<MissingNodes, ClientError> {
+        let message = SetProviderRequest { name: name.to_owned(), settings: Some(settings) };
+        self.run(None, |channel| {
+            let request = self.request(message.clone());
+            async move { Ok(access(channel).set_provider(request).await?.into_inner().missing_nodes) }
+        })
+        .await
+    }
+
+    /// Removes an identity provider, whose tokens are rejected from then on.
+    pub async fn remove_provider(&self, name: &str) -> Result<MissingNodes, ClientError> {
+        let message = RemoveProviderRequest { name: name.to_owned() };
+        self.run(None, |channel| {
+            let request = self.request(message.clone());
+            async move { Ok(access(channel).remove_provider(request).await?.into_inner().missing_nodes) }
+        })
+        .await
+    }
+
+    /// Replaces the roles of a provider's group, or of all its users for `*`. Without roles, the mapping is removed.
+    pub async fn map_group(
+        &self,
+        provider: &str,
+        group: &str,
+        roles: Vec<String>,
+    ) -> Result<MissingNodes, ClientError> {
+        let message = MapGroupRequest { provider: provider.to_owned(), group: group.to_owned(), roles };
+        self.run(None, |channel| {
+            let request = self.request(message.clone());
+            async move { Ok(access(channel).map_group(request).await?.into_inner().missing_nodes) }
+        })
+        .await
+    }
+
+    /// Reports whom a token identifies, or why it is rejected. With a provider, the token must be from that one.
+    pub async fn check_token(&self, token: &str, provider: Option<&str>) -> Result<CheckTokenResponse, ClientError> {
+        let message = CheckTokenRequest { token: token.to_owned(), provider: provider.unwrap_or_default().to_owned() };
+        self.run(None, |channel| {
+            let request = self.request(message.clone());
+            async move { Ok(access(channel).check_token(request).await?.into_inner()) }
+        })
+        .await
+    }
+
+    /// Lists the providers through which people can sign in. Requires no authentication.
+    pub async fn get_sign_in(&self) -> Result<Vec<SignInProvider>, ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(GetSignInRequest {});
+            async move { Ok(access(channel).get_sign_in(request).await?.into_inner().providers) }
         })
         .await
     }

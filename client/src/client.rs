@@ -13,7 +13,7 @@ use crate::options::{ClusterClientOptions, RetryPolicy};
 use crate::pool::Pool;
 use crate::retry::{self, Backoff, Minority};
 use crate::session::{Session, Ticket};
-use crate::sign_in::Channel;
+use crate::sign_in::{Channel, Login};
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use phoenixmldb_types::Code;
@@ -36,6 +36,8 @@ pub struct Client {
     container_id: Option<u64>,
     /// See [`Client::for_one_put`].
     put: Option<Arc<Ticket>>,
+    /// See [`Client::with_token`].
+    pub(crate) login: Option<Login>,
 }
 
 impl std::fmt::Debug for Client {
@@ -93,7 +95,7 @@ impl Client {
             discovery: Discovery::default(),
         };
         let (inner, options) = (Arc::new(inner), Arc::new(options));
-        Self { inner, options, retries_without_quorum: true, container_id: None, put: None }
+        Self { inner, options, retries_without_quorum: true, container_id: None, put: None, login: None }
     }
 
     /// Returns a client that shares the connections and discovered nodes of this one, and follows `retry_policy` after
@@ -102,6 +104,14 @@ impl Client {
     pub fn with_retry_policy(&self, retry_policy: RetryPolicy) -> Self {
         let options = Arc::new(ClusterClientOptions { retry_policy, ..self.options().clone() });
         Self { options, retries_without_quorum: true, ..self.clone() }
+    }
+
+    /// Returns a client that shares the connections of this one, and makes every request with the token of an identity provider. An
+    /// application uses it to act for one of its users. Nodes are still discovered with the credentials in the options, which need no
+    /// permission.
+    #[must_use]
+    pub fn with_token(&self, token: &str) -> Self {
+        Self { login: Some(Login::bearer(token)), ..self.clone() }
     }
 
     /// A client whose document requests fail with `CONTAINER_NOT_FOUND` unless the container that they name has this ID. A long
@@ -288,6 +298,7 @@ impl Client {
         Fut: Future<Output = Result<T, tonic::Status>>,
     {
         let pool = &self.inner.pool;
+        let call = move |channel: Channel| call(channel.signed_in_as(self.login.as_ref()));
         let begun = Instant::now();
         let timeout =
             if effect == Effect::OnceAsStream { Self::stream_timeout() } else { self.options.request_timeout };

@@ -10,7 +10,7 @@ use crate::incarnation::{CLUSTER_HEADER, ClusterChannel, Incarnation, LocalCalls
 use crate::multiplex::Multiplexed;
 use crate::options::ClusterClientOptions;
 use crate::probe::{SharedProbe, check_health};
-use crate::sign_in::{Channel, Credentials, Login};
+use crate::sign_in::{Channel, Credentials, Login, is_local};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
@@ -108,8 +108,8 @@ impl Connection {
     ) -> Option<Arc<Self>> {
         // An address that was only heard of has proven nothing, and gets no plain password.
         let may_send = settings.connector.is_some() || (settings.allows_plain_passwords && is_seed);
-        let login = Login::new(settings.credentials.as_ref(), address, may_send);
-        if login.is_withheld() && !is_seed {
+        let is_private = may_send || is_local(address);
+        if settings.credentials.is_some() && !is_private && !is_seed {
             return None;
         }
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
@@ -131,7 +131,7 @@ impl Connection {
             address: address.to_owned(),
             is_seed,
             incarnation: incarnation.clone(),
-            channel: login.on(anonymous.clone()),
+            channel: Channel::new(anonymous.clone(), Login::new(settings.credentials.as_ref()), is_private),
             anonymous,
             probe_channel: connect(false),
             probe: SharedProbe::default(),

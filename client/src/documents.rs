@@ -30,6 +30,8 @@ pub struct PutOptions {
     pub if_version: Option<u64>,
     /// Replaces all of the document's metadata. `None` leaves the metadata unchanged.
     pub metadata: Option<BTreeMap<String, String>>,
+    /// One of the container's labels, or the empty string for none. `None` leaves the label unchanged.
+    pub label: Option<String>,
 }
 
 impl PutOptions {
@@ -40,6 +42,7 @@ impl PutOptions {
             name: name.to_owned(),
             overwrite: Some(!self.no_overwrite),
             if_version: self.if_version,
+            label: self.label,
             metadata: self.metadata.map(|values| Metadata { values }),
             ..PutDocumentRequest::default()
         }
@@ -55,6 +58,8 @@ pub struct NewDocument {
     pub content: Bytes,
     /// Replaces all of the document's metadata. `None` leaves the metadata unchanged.
     pub metadata: Option<BTreeMap<String, String>>,
+    /// One of the container's labels, or the empty string for none. `None` leaves the label unchanged.
+    pub label: Option<String>,
 }
 
 /// The calls that store a batch.
@@ -74,6 +79,15 @@ pub struct MetadataChange {
     pub remove: Vec<String>,
     /// Values to set. A key is a name with an optional namespace, such as `status` or `billing:status`.
     pub set: BTreeMap<String, String>,
+}
+
+impl MetadataChange {
+    /// The change that gives a document a label, or removes it for `None`.
+    #[must_use]
+    pub fn label(label: Option<&str>) -> Self {
+        let set = [(phoenixmldb_types::label::LABEL_KEY.to_owned(), label.unwrap_or_default().to_owned())].into();
+        Self { set, ..Self::default() }
+    }
 }
 
 /// Options for reading a document. By default, a read returns the latest version in its original format, and is
@@ -239,7 +253,22 @@ impl Client {
         UpdateOptions { confirm }: UpdateOptions,
     ) -> Result<ContainerInfo, ClientError> {
         let (name, settings) = (name.to_owned(), Some(settings));
-        self.send_update(UpdateContainerRequest { name, settings, call_id: call_id(), confirm, check: None }).await
+        self.send_update(UpdateContainerRequest { name, settings, call_id: call_id(), confirm, ..Default::default() })
+            .await
+    }
+
+    /// Adds to the labels that the documents of a container may have. A label cannot be removed.
+    pub async fn add_labels(&self, name: &str, labels: Vec<String>) -> Result<ContainerInfo, ClientError> {
+        let is_empty = labels.is_empty();
+        let message = UpdateContainerRequest { name: name.to_owned(), add_labels: labels, ..Default::default() };
+        let updated = self.send_update(message).await?;
+        // Release 0.6.0 ignores the field.
+        if updated.labels.is_empty() && !is_empty {
+            let error =
+                PublicError::new(Code::Unsupported, "this node does not support labels").help("upgrade the cluster");
+            return Err(ClientError::Refused { error: Box::new(error), node: String::new(), attempts: 1 });
+        }
+        Ok(updated)
     }
 
     /// Fails as [`Client::update_container`] would, and changes nothing. Release 0.6.0 does not check the settings.
@@ -393,6 +422,7 @@ impl Client {
         let ticket = self.inner.session.begin();
         let document = |document: NewDocument| v1::NewDocument {
             name: document.name,
+            label: document.label,
             content: document.content,
             metadata: document.metadata.map(|values| Metadata { values }),
             media_type: String::new(),
@@ -437,6 +467,11 @@ impl Client {
             async move { txn.set_metadata(container, name, change).await }
         })
         .await
+    }
+
+    /// Gives a document a label, or removes it for `None`. Needs the `put` permission on both the old and the new label.
+    pub async fn set_label(&self, container: &str, name: &str, label: Option<&str>) -> Result<(), ClientError> {
+        self.set_metadata(container, name, MetadataChange::label(label)).await.map(drop)
     }
 
     /// Reads the latest version of a document.

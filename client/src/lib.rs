@@ -125,7 +125,7 @@ pub use phoenixmldb_proto::transform;
 pub use phoenixmldb_proto::{ErrorClass, PublicError, admin as admin_v1, v1};
 pub use phoenixmldb_proto::{states, violations};
 pub use phoenixmldb_types::{Code, Retry};
-pub use sign_in::Credentials;
+pub use sign_in::{Credentials, TokenCallback};
 pub use transaction::{Transaction, TransactionOptions};
 
 // Compiles the Rust code of these pages.

@@ -62,6 +62,8 @@ struct State {
 
 /// Dropping it closes the stream once the calls in progress are answered.
 struct OpenStream {
+    /// Every call on the stream is made with it.
+    authorization: Option<HeaderValue>,
     requests: mpsc::UnboundedSender<MultiplexRequest>,
     waiting: Waiting,
 }
@@ -77,12 +79,16 @@ impl Multiplexed {
 
 impl State {
     /// Sends a call if the stream can take it.
-    fn send(&mut self, mut call: MultiplexRequest) -> Option<oneshot::Receiver<Outcome>> {
+    fn send(
+        &mut self,
+        mut call: MultiplexRequest,
+        authorization: Option<&HeaderValue>,
+    ) -> Option<oneshot::Receiver<Outcome>> {
         if call.method().returns_document() && self.unary_reads_left > 0 {
             self.unary_reads_left -= 1;
             return None;
         }
-        let stream = self.stream.as_ref()?;
+        let stream = self.stream.as_ref().filter(|stream| stream.authorization.as_ref() == authorization)?;
         let mut waiting = stream.waiting.lock();
         if waiting.len() >= CALLS_WAITING_MAX {
             return None;
@@ -115,7 +121,7 @@ impl State {
 /// Opens a stream and passes its responses on until it ends. Holds no client, which can therefore be dropped.
 async fn run_stream(channel: ClusterChannel, authorization: Option<HeaderValue>, state: Weak<Mutex<State>>) {
     let (requests, calls) = mpsc::unbounded();
-    let headers: HeaderMap = authorization.map(|value| (header::AUTHORIZATION, value)).into_iter().collect();
+    let headers: HeaderMap = authorization.clone().map(|value| (header::AUTHORIZATION, value)).into_iter().collect();
     let request = tonic::Request::from_parts(MetadataMap::from_headers(headers), Extensions::new(), calls);
     let opened = tokio::time::timeout(IDLE_LIMIT, MultiplexServiceClient::new(channel).multiplex(request)).await;
     let waiting = Waiting::default();
@@ -130,7 +136,7 @@ async fn run_stream(channel: ClusterChannel, authorization: Option<HeaderValue>,
             state.refused_at = (!is_lost).then(Instant::now);
             return;
         };
-        state.stream = Some(OpenStream { requests, waiting: waiting.clone() });
+        state.stream = Some(OpenStream { authorization, requests, waiting: waiting.clone() });
         responses.into_inner()
     };
     let close = || {
@@ -184,8 +190,12 @@ async fn call(
     // A generated client has encoded the request in memory.
     let data = body.collect().await?.to_bytes();
     let timeout = head.headers.get("grpc-timeout").and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let authorization = head.headers.get(header::AUTHORIZATION).cloned();
     let sent = without_prefix(&data).filter(|message| message.len() <= MESSAGE_BYTES_MAX).and_then(|message| {
-        state.lock().send(MultiplexRequest { id: 0, method: method.into(), message, timeout: timeout.to_owned() })
+        state.lock().send(
+            MultiplexRequest { id: 0, method: method.into(), message, timeout: timeout.to_owned() },
+            authorization.as_ref(),
+        )
     });
     if let Some(outcome) = sent {
         // An error with a source tells the retry logic that the connection has failed, and that the call may have been
@@ -199,7 +209,6 @@ async fn call(
             Outcome::TooLarge(_) | Outcome::Closing(_) => state.lock().unary_reads_left = UNARY_READS_AFTER_LARGE,
         }
     }
-    let authorization = head.headers.get(header::AUTHORIZATION).cloned();
     let response = channel.clone().oneshot(Request::from_parts(head, Body::new(Full::new(data)))).await?;
     // A failed call has its status in the headers.
     if !response.headers().contains_key("grpc-status") && state.lock().wants_stream() {

@@ -47,7 +47,7 @@ impl Client {
         if !picked.is_seed {
             picked.confirm().await.map_err(|status| failure(address, &status))?;
         }
-        Ok(picked.channel.clone())
+        Ok(picked.channel.clone().signed_in_as(self.login.as_ref()))
     }
 
     /// Has the node at `address` write or read a volume of a backup. Dropping the stream cancels the task. The call is not

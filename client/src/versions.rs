@@ -49,11 +49,15 @@ impl Client {
         let page = self.list_versions(container, name, None, 0).await?;
         let current = page.versions.first().filter(|newest| newest.kind() == ChangeKind::Put);
         let if_version = Some(current.map_or(0, |current| current.version));
+        // The earlier version's label could publish the document. A deletion has the label of what it has deleted.
+        let label = page.versions.first().map(|newest| newest.label().to_owned());
         let earlier = self.read_listed(container, name, to, page).await?;
         let info = earlier.document.unwrap_or_default();
         // Without a value, the put would keep the current metadata.
-        let metadata = Some(earlier.metadata.unwrap_or_default().values);
-        let options = PutOptions { if_version, metadata, ..PutOptions::default() };
+        let mut metadata = earlier.metadata.unwrap_or_default().values;
+        metadata.remove(phoenixmldb_types::label::LABEL_KEY);
+        let label = label.filter(|label| !label.is_empty());
+        let options = PutOptions { if_version, metadata: Some(metadata), label, ..PutOptions::default() };
         let stored = if info.media_type.is_empty() {
             Box::pin(self.put_document_with(container, name, earlier.content, options)).await?
         } else {

@@ -30,6 +30,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         .service_generator(Box::new(unary::Generator::new()))
         .bytes(["."])
         .btree_map([
+            ".phoenixmldb.admin.v1.ProviderSettings",
+            ".phoenixmldb.admin.v1.SignInProvider",
             ".phoenixmldb.v1.Metadata",
             ".phoenixmldb.v1.ContainerRules",
             ".phoenixmldb.v1.RulesChange",

@@ -72,6 +72,7 @@ mod json;
 pub mod local;
 pub mod multiplex;
 pub mod problem;
+mod providers;
 pub mod rules;
 pub mod states;
 pub mod status;

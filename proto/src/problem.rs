@@ -152,7 +152,7 @@ impl Problem {
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
         headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         if self.status == StatusCode::UNAUTHORIZED {
-            headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"phoenixmldb\""));
+            headers.insert(header::WWW_AUTHENTICATE, challenge(&self.error));
         }
         match self.error.retry() {
             Retry::After { ms } => drop(headers.insert(header::RETRY_AFTER, ms.div_ceil(1_000).into())),
@@ -173,6 +173,15 @@ impl From<Status> for Problem {
     fn from(status: Status) -> Self {
         PublicError::from(&status).into()
     }
+}
+
+/// The value of `WWW-Authenticate`. A browser must not ask for a password because a token was refused (RFC 6750).
+#[must_use]
+pub fn challenge(error: &PublicError) -> HeaderValue {
+    HeaderValue::from_static(match error.get("token") {
+        Some(_) => "Bearer realm=\"phoenixmldb\", error=\"invalid_token\"",
+        None => "Basic realm=\"phoenixmldb\"",
+    })
 }
 
 #[cfg(test)]

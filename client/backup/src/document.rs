@@ -3,6 +3,7 @@
 use crate::manifest::as_text;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use phoenixmldb_client::v1;
 use phoenixmldb_types::DocumentName;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -25,6 +26,9 @@ pub struct Document {
     /// Only in a history: the deletion is that of the container's expiry.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub expired: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author: Option<Author>,
+    /// With the label, under the key `dbxml:label`. A deletion in a history has only that.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub metadata: BTreeMap<String, String>,
     /// Present exactly for a binary document.
@@ -37,6 +41,20 @@ pub struct Document {
     /// see such lines. In a history, they have the version of the deletion.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deleted: bool,
+}
+
+/// Who has written a version.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Author {
+    pub id: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub name: String,
+}
+
+impl From<v1::Author> for Author {
+    fn from(v1::Author { id, name }: v1::Author) -> Self {
+        Self { id, name }
+    }
 }
 
 /// True for what the line of a deletion leaves out.
@@ -56,6 +74,7 @@ impl Document {
             modified_ms: 0,
             replaced_by: 0,
             expired: false,
+            author: None,
             metadata,
             media_type: None,
             content,

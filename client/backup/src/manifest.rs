@@ -5,12 +5,17 @@ use crate::limits::{LAYERS_MAX, PART_BYTES_MAX};
 use crate::secrets::Secrets;
 use crate::volume::{Volume, run_of, total_bytes};
 use phoenixmldb_types::limits::{INDEXES_MAX, SHARDS_MAX};
-use phoenixmldb_types::{Access, ContainerName, HashRange, IndexDefinition, Namespaces, ShardKeyPath, ValidationMode};
+use phoenixmldb_types::{
+    Access, ContainerName, HashRange, IndexDefinition, Label, Namespaces, ShardKeyPath, ValidationMode,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 /// Version of the format. A reader refuses an archive with a higher one.
-pub const FORMAT: u32 = 4;
+pub const FORMAT: u32 = 5;
+
+/// The version of an archive in which no container has labels. A reader that ignored them would publish documents.
+pub const FORMAT_WITHOUT_LABELS: u32 = 4;
 
 /// The version of an archive in which no container has a history.
 pub const FORMAT_WITHOUT_HISTORY: u32 = 3;
@@ -123,6 +128,8 @@ pub struct Container {
     /// Containers with the same group are co-located.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub placement_group: String,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub labels: BTreeSet<Label>,
     /// How long replaced versions are retained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_ms: Option<u64>,

@@ -9,8 +9,8 @@ use crate::files::Scratch;
 use crate::limits::PART_BYTES;
 use crate::long_line::{CONTENT_BEGIN, CONTENT_END};
 use crate::manifest::{
-    Configuration, Container, FORMAT, FORMAT_WITHOUT_BINARY, FORMAT_WITHOUT_HISTORY, FORMAT_WITHOUT_VOLUMES, MANIFEST,
-    MANIFEST_SUM, Manifest, PART, Part, Since, Source,
+    Configuration, Container, FORMAT, FORMAT_WITHOUT_BINARY, FORMAT_WITHOUT_HISTORY, FORMAT_WITHOUT_LABELS,
+    FORMAT_WITHOUT_VOLUMES, MANIFEST, MANIFEST_SUM, Manifest, PART, Part, Since, Source,
 };
 use crate::secrets::Secrets;
 use crate::volume::Volume;
@@ -264,7 +264,8 @@ impl<W: Write> Writer<W> {
         self.end_file()?;
         let volumes = std::mem::take(&mut self.volumes);
         let format = match (self.range.is_some() || !volumes.is_empty(), self.has_binary) {
-            _ if containers.iter().any(|container| container.history.is_some()) => FORMAT,
+            _ if containers.iter().any(|container| !container.labels.is_empty()) => FORMAT,
+            _ if containers.iter().any(|container| container.history.is_some()) => FORMAT_WITHOUT_LABELS,
             (true, _) => FORMAT_WITHOUT_HISTORY,
             (false, true) => FORMAT_WITHOUT_VOLUMES,
             (false, false) => FORMAT_WITHOUT_BINARY,

@@ -29,6 +29,7 @@ fn source() -> Source {
 
 fn container(name: &str, id: u64, documents: &[Document]) -> Container {
     Container {
+        labels: Default::default(),
         name: ContainerName::parse(name).unwrap(),
         id,
         strip_whitespace: false,
@@ -49,6 +50,7 @@ fn container(name: &str, id: u64, documents: &[Document]) -> Container {
 
 fn document(name: &str, content: &str) -> Document {
     Document {
+        author: None,
         name: DocumentName::parse(name).unwrap(),
         version: Timestamp::from_ms(1_767_225_500_000).0 + 1,
         created_ms: 1_767_225_400_000,
@@ -343,7 +345,7 @@ fn with_manifest(change: impl FnOnce(String) -> String) -> Vec<u8> {
 fn manifests_that_no_backup_writes_are_refused() {
     assert!(read(&with_manifest(|text| text.replacen('{', "{\"later\": 1,", 1))).is_ok(), "unknown fields are skipped");
     for (from, to, words) in [
-        ("\"format\": 1", "\"format\": 5", ["format 5", "release 0.1.0"]),
+        ("\"format\": 1", "\"format\": 6", ["format 6", "release 0.1.0"]),
         ("\"format\": 1", "\"format\": \"x\"", [MANIFEST, "corrupt"]),
         (
             "\"format\": 1",

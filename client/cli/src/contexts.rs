@@ -38,6 +38,9 @@ pub struct Context {
     /// The file with the password or the key, which is never in this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_file: Option<PathBuf>,
+    /// The identity provider whose tokens that file has instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub provider: Option<String>,
 }
 
 /// How the connections to a cluster are encrypted, as a context keeps it.

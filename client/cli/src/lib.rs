@@ -9,6 +9,7 @@
 //! | `values`, `consistency` | values of flags |
 //! | [`contexts`] | which cluster a command talks to |
 //! | `login`, `login_flags`, `secrets` | who a command signs in as; passwords and keys, which are never arguments |
+//! | `provider_login` | logging in through an identity provider |
 //! | [`output`], `table`, `confirm` | results to stdout, notes and questions to stderr |
 //! | `progress_line` | the progress of an operation that a command waits for |
 //! | [`error`], [`exit`] | what went wrong, and the table of exit codes |
@@ -47,6 +48,7 @@ mod login;
 mod login_flags;
 pub mod output;
 mod progress_line;
+mod provider_login;
 mod secrets;
 mod table;
 mod values;

@@ -44,7 +44,10 @@ impl Global {
             return Ok(Some(credentials(user, secret)));
         }
         let known = context.filter(|context| user.is_none() || context.user == user);
-        if let Some(Context { user, secret_file: Some(file), .. }) = known {
+        if let Some(Context { user, secret_file: Some(file), provider, .. }) = known {
+            if provider.is_some() {
+                return Ok(Some(crate::provider_login::credentials(file)));
+            }
             let secret = read("the context", &file).map_err(|error| error.next("phoenixmldb-cluster login"))?;
             return Ok(Some(credentials(user, secret)));
         }

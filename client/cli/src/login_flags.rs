@@ -5,7 +5,7 @@ use std::path::PathBuf;
 /// The flags with which every command can sign in.
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct LoginFlags {
-    /// User to log in as; if omitted, the secret is treated as an API key [env: PHOENIXMLDB_USER]
+    /// User to log in as; if omitted, the secret is treated as an API key or token [env: PHOENIXMLDB_USER]
     #[arg(long, global = true, value_name = "NAME")]
     pub(crate) user: Option<String>,
     /// File containing the password or API key, or - for standard input [env: PHOENIXMLDB_SECRET_FILE, or

@@ -52,3 +52,16 @@ pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
     let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
     Ok((key.to_owned(), value.to_owned()))
 }
+/// A label, or `-` for none. The empty text is refused, because an unset variable in a script must not publish a document.
+pub(crate) fn label(text: &str) -> Result<phoenixmldb_types::Label, String> {
+    match text {
+        "" => Err("a label cannot be empty; use - for none".to_owned()),
+        "-" => Ok(phoenixmldb_types::Label::NONE),
+        name => phoenixmldb_types::Label::parse(name).map_err(|error| error.to_string()),
+    }
+}
+
+pub(crate) fn role_label(text: &str) -> Result<(String, phoenixmldb_types::Label), String> {
+    let (role, name) = text.rsplit_once('=').filter(|(role, _)| !role.is_empty()).ok_or("expected ROLE=LABEL")?;
+    Ok((role.to_owned(), label(name)?))
+}

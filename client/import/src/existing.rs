@@ -2,6 +2,7 @@
 
 use crate::source::{Metadata, Source, malformed};
 use phoenixmldb_client::v1::GetDocumentResponse;
+use phoenixmldb_types::label::LABEL_KEY;
 use phoenixmldb_xdm::json::{JsonWriter, is_json, parse_json_into};
 use phoenixmldb_xdm::serialize::xml::XmlWriter;
 use phoenixmldb_xdm::{ParseError, ParseOptions, parse_into};
@@ -43,7 +44,12 @@ pub(crate) fn check(source: &Source) -> Result<(), String> {
 }
 
 /// Succeeds if storing the document would change nothing. Error: why it is rejected.
-pub(crate) fn compare(source: &Source, stored: &GetDocumentResponse, strip_whitespace: bool) -> Result<(), String> {
+pub(crate) fn compare(
+    source: &Source,
+    label: Option<String>,
+    stored: &GetDocumentResponse,
+    strip_whitespace: bool,
+) -> Result<(), String> {
     let differs = |what: &str| {
         let next = "add --overwrite to replace it, or choose other names with --prefix or --name";
         Err(format!("a document of this name exists with different {what}; {next}"))
@@ -67,7 +73,11 @@ pub(crate) fn compare(source: &Source, stored: &GetDocumentResponse, strip_white
             return differs("content");
         }
     }
-    let has_metadata =
-        |wanted: &Metadata| stored.metadata.as_ref().map_or(wanted.is_empty(), |has| has.values == *wanted);
+    let has = stored.metadata.clone().unwrap_or_default().values;
+    if label.is_some_and(|label| label != has.get(LABEL_KEY).map_or("", String::as_str)) {
+        return differs("label");
+    }
+    let is_value = |(key, _): &(&String, &String)| *key != LABEL_KEY;
+    let has_metadata = |wanted: &Metadata| has.iter().filter(is_value).eq(wanted.iter().filter(is_value));
     if source.metadata.as_ref().is_none_or(has_metadata) { Ok(()) } else { differs("metadata") }
 }

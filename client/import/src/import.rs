@@ -8,6 +8,7 @@ use crate::dtds::{Dtds, NamedCatalog};
 use crate::existing::Existing;
 use crate::findings::Note;
 use crate::kinds::{Looking, has_rows};
+use crate::labeling::Labeling;
 use crate::listing::Listing;
 use crate::naming::Naming;
 use crate::numbering::Numbering;
@@ -16,7 +17,7 @@ use crate::source::{Failure, Source};
 use crate::split::path::SplitPath;
 use crate::store::{Done, Files, Store};
 use crate::template::Template;
-use phoenixmldb_backup::job::{Cause, JobError, Observer, apply_settings, patient, rules};
+use phoenixmldb_backup::job::{Cause, JobError, Observer, apply_settings, define_labels, patient, rules};
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_types::shell;
 use std::ops::ControlFlow;
@@ -52,6 +53,8 @@ pub struct ImportOptions {
     pub keep_extended_json: bool,
     /// What happens to documents whose names are taken.
     pub existing: Existing,
+    /// Which labels the documents get.
+    pub labeling: Labeling,
 }
 
 /// Follows an import document by document, for example to draw a progress bar.
@@ -129,6 +132,9 @@ impl Import {
         if let Some(settings) = listing.settings.first() {
             create(observer, &client, &options.container, settings).await?;
         }
+        let exported = listing.settings.iter().flat_map(|settings| settings.labels.clone()).collect();
+        define_labels(&client, &options.container, &exported).await?;
+        check_labels(&client, &options.container, &options.labeling).await?;
         // An import that resumes looks for its own documents under their original names.
         let is_numbered = files.naming.template.is_none() && options.existing != Existing::Skip;
         let numbering = match files.found.iter().find(|found| is_numbered && found.is_numbered_input()) {
@@ -138,7 +144,7 @@ impl Import {
         progress.begin((!listing.is_endless).then(|| files.found.iter().map(|found| found.bytes).sum()));
         let mut advance = |documents| progress.advance(documents, reading.counter.bytes());
         advance(0);
-        let store = Store::new(&client, &options.container, options.existing, numbering.as_ref());
+        let store = Store::new(&client, &options.container, options.existing, numbering.as_ref(), &options.labeling);
         let mut done = store.all(files, std::mem::take(&mut listing.refused), advance).await;
         progress.end();
         if let Some(warning) = dtds.warning() {
@@ -146,6 +152,7 @@ impl Import {
         }
         let notes: Vec<Note>;
         (notes, done.unapplied) = reading.findings.take();
+        done.unapplied.retain(|it| it.what != crate::marklogic::PERMISSIONS || options.labeling.roles.is_empty());
         notes
             .iter()
             .for_each(|note| if note.is_warning { observer.warn(&note.text) } else { observer.note(&note.text) });
@@ -208,6 +215,19 @@ impl Import {
         let next = format!("import them separately: phoenixmldb-cluster import {again} {prefix}");
         Err(JobError::new(Cause::Refused, shortened(&pairs)).next(next))
     }
+}
+
+/// Fails once for a misspelled label, instead of once for each document.
+async fn check_labels(client: &Client, container: &str, labeling: &Labeling) -> Result<(), JobError> {
+    if labeling.labels().next().is_none() {
+        return Ok(());
+    }
+    let known = client.get_container(container).await?.labels;
+    let Some(label) = labeling.labels().find(|label| !known.iter().any(|known| known == label.as_str())) else {
+        return Ok(());
+    };
+    let next = format!("phoenixmldb-cluster container set {} --add-label {label}", shell::word(container));
+    Err(JobError::new(Cause::Refused, format!("container {container} has no label {label}")).next(next))
 }
 
 /// Creates the container with the settings of the exported one, if there is none yet.

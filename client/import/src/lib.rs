@@ -14,6 +14,7 @@
 //! | `clashes` | finds files that would become the same document |
 //! | `content` | what a file holds, by its first bytes |
 //! | `place`, `archive`, `compression` | files on disk, on standard input, in archives and in compressed files |
+//! | `labeling` | which label a document gets |
 //! | `marklogic` | the documents and metadata in the archives of mlcp and Flux |
 //! | `neighbors`, `dtds`, `published_catalogs`, `root` | the DTDs, entities and inclusions that documents refer to |
 //! | `json`, `split`, `csv` | files with many records |
@@ -46,6 +47,7 @@ mod found;
 mod import;
 mod json;
 mod kinds;
+mod labeling;
 pub mod limits;
 mod listing;
 mod marklogic;
@@ -81,6 +83,7 @@ pub use files::{create_private_folder, from_json, make_private, private_file, re
 pub use findings::Unapplied;
 pub use import::{Import, ImportOptions, ImportProgress, Imported, shortened};
 pub use json::values::has_values;
+pub use labeling::Labeling;
 pub use listing::Listing;
 pub use names::PARTIAL;
 pub use neighbors::Neighbors;

@@ -4,12 +4,16 @@ use crate::from_json;
 use phoenixmldb_backup::job::rules::without_sources;
 use phoenixmldb_backup::manifest::SavedRules;
 use phoenixmldb_client::v1::{ContainerInfo, ContainerOptions, ContainerSettings};
+use phoenixmldb_types::Label;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::Path;
 
 /// Version of the file format.
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
+
+/// The version of a file without labels, which earlier releases can read.
+const FORMAT_WITHOUT_LABELS: u32 = 1;
 
 /// The contents of the file. The fields have the names of `container info --json`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -25,6 +29,8 @@ pub(crate) struct Settings {
     history_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     expire_after_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) labels: BTreeSet<Label>,
     #[serde(flatten)]
     pub(crate) rules: SavedRules,
 }
@@ -35,7 +41,8 @@ impl Settings {
         let options = container.options.unwrap_or_default();
         let settings = container.settings.unwrap_or_default();
         Self {
-            format: FORMAT,
+            format: if container.labels.is_empty() { FORMAT_WITHOUT_LABELS } else { FORMAT },
+            labels: container.labels.iter().filter_map(|label| Label::parse(label).ok()).collect(),
             strip_whitespace: options.preserve_whitespace == Some(false),
             shard_key_path: Some(options.shard_key_path).filter(|path| !path.is_empty()),
             indexes: options.indexes,
@@ -51,6 +58,7 @@ impl Settings {
         !self.strip_whitespace
             && self.shard_key_path.is_none()
             && self.indexes.is_empty()
+            && self.labels.is_empty()
             && self.changeable() == ContainerSettings::default()
             && self.rules == SavedRules::default()
     }

@@ -4,6 +4,7 @@ use crate::documents::Reading;
 use crate::existing::{Existing, check, compare};
 use crate::findings::Unapplied;
 use crate::found::Found;
+use crate::labeling::Labeling;
 use crate::limits::CALLS_MAX;
 use crate::naming::Naming;
 use crate::numbering::Numbering;
@@ -135,6 +136,7 @@ pub(crate) struct Store<'a> {
     container: &'a str,
     existing: Existing,
     numbering: Option<&'a Numbering<'a>>,
+    labeling: &'a Labeling,
     strips_whitespace: OnceCell<bool>,
     /// The last batch had names that were taken, so the next is read before it is written.
     expects_existing: AtomicBool,
@@ -189,12 +191,14 @@ impl<'a> Store<'a> {
         container: &'a str,
         existing: Existing,
         numbering: Option<&'a Numbering<'a>>,
+        labeling: &'a Labeling,
     ) -> Self {
         Self {
             client,
             container,
             existing,
             numbering,
+            labeling,
             strips_whitespace: OnceCell::new(),
             expects_existing: AtomicBool::new(existing != Existing::Compare),
             creates_singly: AtomicBool::new(false),
@@ -208,6 +212,7 @@ impl<'a> Store<'a> {
             Failure::Rejected(refusal) => Outcome::Refused(refusal),
             Failure::Stopped(stop) => Outcome::Stopped(stop),
         })?;
+        self.labeling.label_of(source.metadata.as_ref()).map_err(|why| Outcome::Refused(source.refusal(why)))?;
         let Some(numbering) = self.numbering.filter(|_| source.is_numbered_input) else { return Ok((source, share)) };
         if numbering.needs_claim() {
             match Box::pin(self.put(&source, Write::Create)).await? {
@@ -219,6 +224,11 @@ impl<'a> Store<'a> {
             }
         }
         Ok((numbering.renamed(source), share))
+    }
+
+    /// For a document that [`Self::named`] has passed.
+    fn label(&self, metadata: Option<&crate::source::Metadata>) -> Option<String> {
+        self.labeling.label_of(metadata).unwrap_or_default()
     }
 
     /// Repeats a call for one document while the cluster is busy. `None`: it has failed with one of the `expected` codes.
@@ -263,6 +273,7 @@ impl<'a> Store<'a> {
         let client = &self.client.for_one_put();
         let attempt = || async move {
             let options = PutOptions {
+                label: self.label(metadata.as_ref()),
                 metadata: metadata.clone(),
                 no_overwrite: write == Write::Create,
                 ..PutOptions::default()
@@ -288,7 +299,9 @@ impl<'a> Store<'a> {
             // A malformed document cannot be the one that has its name.
             (Existing::Skip, _) => check(source),
             (Existing::Compare | Existing::Overwrite, None) => Err(unread.to_owned()),
-            (Existing::Compare | Existing::Overwrite, Some(other)) => compare(source, other, *strips.await),
+            (Existing::Compare | Existing::Overwrite, Some(other)) => {
+                compare(source, self.label(source.metadata.as_ref()), other, *strips.await)
+            }
         };
         match compared {
             Ok(()) => Some(Outcome::There),
@@ -324,6 +337,7 @@ impl<'a> Store<'a> {
         let new = |Source { name, content, metadata, .. }: &Source| NewDocument {
             name: name.clone(),
             content: content.clone(),
+            label: self.label(metadata.as_ref()),
             metadata: metadata.clone(),
         };
         let all = documents.iter().map(new).collect();

@@ -101,6 +101,7 @@ impl Transaction {
             metadata: options.metadata.map(|values| Metadata { values }),
             media_type,
             content_type: String::new(),
+            label: options.label,
         };
         self.client
             .run(self.node(), |channel| {

@@ -34,6 +34,9 @@ pub struct Entry {
     pub about: Vec<String>,
     /// `OK`, or the code of the refusal.
     pub outcome: String,
+    /// Why a token was rejected.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub reason: String,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -1,11 +1,13 @@
 //! Who calls, and with which rights.
 
 use crate::error::Denied;
-use crate::permission::Permissions;
+use crate::permission::{Permission, Permissions};
 use crate::rights::{Rights, Verdict};
 use crate::roles;
-use phoenixmldb_types::Access;
+use phoenixmldb_types::provider::provider_of;
+use phoenixmldb_types::{Access, Author, Label, MapContainer};
 use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock, Mutex};
 
 /// A request, as the services see it: the gate of the client port has found out who has sent it.
@@ -79,11 +81,24 @@ impl Call {
     }
 }
 
+/// What a verified token says about its user.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Token {
+    /// For display; may be empty.
+    pub name: String,
+    /// Those of the user's groups that had roles when the token was verified.
+    pub groups: BTreeSet<String>,
+    /// From when it is refused, in milliseconds since 1970. Only the gate that has verified it knows.
+    pub ends_ms: Option<u64>,
+}
+
 /// Who has sent a request.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Caller {
-    /// The name of the user; `None` for callers who have not signed in.
+    /// The name of a local user, or `PROVIDER:SUBJECT`; `None` for callers who have not signed in.
     pub user: Option<String>,
+    /// `None` unless the user has signed in through a provider.
+    pub token: Option<Arc<Token>>,
     pub rights: Rights,
 }
 
@@ -91,17 +106,38 @@ impl Caller {
     /// The node itself, and everybody while the cluster is open: may do everything.
     #[must_use]
     pub fn unrestricted() -> Arc<Self> {
-        static ONE: LazyLock<Arc<Caller>> = LazyLock::new(|| Arc::new(Caller { user: None, rights: Rights::ALL }));
+        static ONE: LazyLock<Arc<Caller>> =
+            LazyLock::new(|| Arc::new(Caller { rights: Rights::ALL, ..Caller::default() }));
         ONE.clone()
     }
 
-    /// An authenticated user, or an anonymous client for `None`, with the rights of their roles.
+    /// A local user, or an anonymous client for `None`, with the rights of their roles.
     #[must_use]
     pub fn of(access: &Access, user: Option<String>) -> Self {
-        let anonymous = [roles::ANONYMOUS.to_owned()].into();
-        let held = user.as_ref().map_or(Some(&anonymous), |user| access.users.get(user).map(|user| &user.roles));
-        let rights = held.map(|held| roles::rights(access, held)).unwrap_or_default();
-        Self { user, rights }
+        Self { user, ..Self::default() }.under(access)
+    }
+
+    /// Any user, with the rights of their roles. The token counts only for the user of a provider.
+    #[must_use]
+    pub fn with_token(access: &Access, user: Option<String>, token: Token) -> Self {
+        let token = user.as_deref().and_then(provider_of).map(|_| Arc::new(token));
+        Self { user, token, ..Self::default() }.under(access)
+    }
+
+    /// The same caller with the rights that `access` gives them.
+    #[must_use]
+    pub fn under(&self, access: &Access) -> Self {
+        Self { user: self.user.clone(), token: self.token.clone(), rights: roles::rights(access, &self.roles(access)) }
+    }
+
+    #[must_use]
+    pub fn roles(&self, access: &Access) -> BTreeSet<String> {
+        let Some(user) = &self.user else { return [roles::ANONYMOUS.to_owned()].into() };
+        let Some(token) = &self.token else {
+            return access.users.get(user).map(|user| user.roles.clone()).unwrap_or_default();
+        };
+        let provider = provider_of(user).and_then(|name| access.providers.get(name));
+        token.groups.iter().filter_map(|group| provider?.mappings.get(group)).flatten().cloned().collect()
     }
 
     /// The caller in messages: `anna`, or `a caller without login`.
@@ -134,6 +170,40 @@ impl Caller {
                 Err(Denied { who: self.shown().to_owned(), needed, container: Some(container.to_owned()) })
             }
         }
+    }
+
+    /// Checks permissions on all documents of a container, whatever their labels.
+    pub fn check_all_labels(&self, container: &MapContainer, needed: Permissions) -> Result<(), Denied> {
+        self.check_labels(container.name.as_str(), &container.labels, needed)
+    }
+
+    /// As [`Self::check_all_labels`], for a container with this name and these labels.
+    pub fn check_labels(&self, name: &str, labels: &BTreeSet<Label>, needed: Permissions) -> Result<(), Denied> {
+        if self.rights.labels(name, needed).first_missing(labels).is_none() {
+            return Ok(());
+        }
+        let needed = if needed.is_empty() { Permissions::of(&[Permission::Get]) } else { needed };
+        let container = if labels.is_empty() { name.to_owned() } else { format!("{name}@*") };
+        Err(Denied { who: self.shown().to_owned(), needed, container: Some(container) })
+    }
+
+    /// The refusal of a permission on the documents with a label.
+    #[must_use]
+    pub fn lacks_label(&self, container: &str, label: &Label, needed: Permission) -> Denied {
+        let container = if label.is_none() { container.to_owned() } else { format!("{container}@{label}") };
+        Denied { who: self.shown().to_owned(), needed: Permissions::of(&[needed]), container: Some(container) }
+    }
+
+    /// Whether the caller may know who has written the documents of a container: as one of the writers, or to back them up.
+    #[must_use]
+    pub fn sees_authors(&self, container: &str) -> bool {
+        self.rights.on(container).has(Permission::Put) || self.rights.has(Permissions::of(&[Permission::Monitor]))
+    }
+
+    /// What the versions that the caller writes record.
+    #[must_use]
+    pub fn author(&self) -> Option<Author> {
+        Author::new(self.user.as_ref()?, self.token.as_ref().map_or("", |token| &token.name))
     }
 
     /// As [`Caller::check_container`], for a container that is to be created: then nothing has to be hidden.

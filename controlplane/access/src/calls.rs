@@ -225,6 +225,12 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             // Users, roles and API keys also need `get` on all containers, and password hashes need `admin`.
             ("ExportAccess", cluster(Monitor)),
             ("ImportAccess", cluster(Admin)),
+            ("ListProviders", cluster(Admin)),
+            ("SetProvider", cluster(Admin)),
+            ("RemoveProvider", cluster(Admin)),
+            ("MapGroup", cluster(Admin)),
+            ("CheckToken", cluster(Admin)),
+            ("GetSignIn", Need::Nobody),
             // Who does not trust a node yet sends it no login.
             ("GetAuthorities", Need::Nobody),
         ],

@@ -2,7 +2,6 @@
 
 use crate::caller::Caller;
 use crate::permission::Permission;
-use crate::rights::Rights;
 use crate::roles;
 use phoenixmldb_types::Access;
 use std::sync::Arc;
@@ -21,7 +20,7 @@ impl EndpointCall {
     /// The caller of a public endpoint who is not admitted to the cluster.
     #[must_use]
     pub fn visitor(&self) -> Option<Arc<Caller>> {
-        self.is_public.then(|| Arc::new(Caller { user: None, rights: Rights::default() }))
+        self.is_public.then(Arc::default)
     }
 
     /// The caller with the rights of the endpoint. `None`: the caller lacks the `call` grant.
@@ -29,7 +28,7 @@ impl EndpointCall {
     pub fn run_as(&self, access: &Access, caller: Arc<Caller>) -> Option<Arc<Caller>> {
         let Some(role) = &self.role else { return Some(caller) };
         let may_call = self.is_public || self.names.iter().any(|name| caller.rights.may_call(name));
-        may_call.then(|| Arc::new(Caller { user: caller.user.clone(), rights: roles::rights(access, [role]) }))
+        may_call.then(|| Arc::new(Caller { rights: roles::rights(access, [role]), ..(*caller).clone() }))
     }
 
     /// The grant that allows the call.
@@ -42,13 +41,14 @@ impl EndpointCall {
 /// Whether a caller may store code that runs with a role.
 #[must_use]
 pub fn may_lend(access: &Access, caller: &Caller, role: &str) -> bool {
-    let user = caller.user.as_ref().and_then(|user| access.users.get(user));
-    caller.rights.has(crate::Permissions::of(&[Permission::Admin])) || user.is_some_and(|it| it.roles.contains(role))
+    let has_role = || caller.user.is_some() && caller.roles(access).contains(role);
+    caller.rights.has(crate::Permissions::of(&[Permission::Admin])) || has_role()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rights::Rights;
     use phoenixmldb_types::access::User;
 
     fn access() -> Access {

@@ -25,6 +25,8 @@ pub enum AccessError {
     WholeCluster { permission: &'static str, pattern: String },
     #[error("{0:?} is not a valid grant on endpoints: use call, call:NAME or call:PREFIX*, without other permissions")]
     Call(String),
+    #[error("{grant:?} is not a valid grant: {rule}")]
+    Label { grant: String, rule: &'static str },
     #[error("the password is {bytes} bytes long; it must be {min} to {max} bytes")]
     PasswordLength { bytes: usize, min: usize, max: usize },
     #[error("the password could not be hashed: {0}")]

@@ -1,8 +1,9 @@
-//! What a role allows, and where: `put,query:orders*`.
+//! What a role allows, and where: `put,query:orders*`, or `get:articles@embargo`.
 
 use crate::error::AccessError;
 use crate::permission::{Permission, Permissions};
-use phoenixmldb_types::ContainerName;
+use phoenixmldb_types::xquery_module::is_system_container;
+use phoenixmldb_types::{ContainerName, Label};
 use std::fmt;
 
 /// Longest pattern of endpoints, in bytes: the names of an application and a function, of 128 bytes each, and more.
@@ -27,6 +28,8 @@ enum Containers {
 pub struct Grant {
     permissions: Permissions,
     containers: Containers,
+    /// The label of the documents that it covers. `None` covers every label.
+    label: Option<Label>,
 }
 
 /// A name, or the beginning of names and a `*`. Error: no container can have such a name.
@@ -42,8 +45,34 @@ fn containers(text: &str) -> Option<Containers> {
 }
 
 impl Grant {
-    /// Reads `PERMISSION[,PERMISSION][:PATTERN]`. Blanks and the letter case of permissions do not matter.
+    /// Reads `PERMISSION[,PERMISSION][:PATTERN[@LABEL]]`. Blanks and the letter case of permissions and labels do not matter.
     pub fn parse(text: &str) -> Result<Self, AccessError> {
+        let Some((plain, label)) = text.split_once('@') else { return Self::parse_plain(text) };
+        let refused = |rule: &'static str| AccessError::Label { grant: text.trim().to_owned(), rule };
+        let grant = Self::parse_plain(plain)?;
+        if !plain.contains(':') || grant.is_for_endpoints() {
+            return Err(refused("a label follows a container, as in get:articles@embargo"));
+        }
+        let label = match label.trim() {
+            "*" => None,
+            name => Some(Label::parse(name).ok().filter(|label| !label.is_none()).ok_or_else(|| {
+                refused(
+                    "a label is * or has up to 63 letters, digits, '.', '-' and '_', starting with a letter or digit",
+                )
+            })?),
+        };
+        let mut allowed = Permissions::ALL.for_containers();
+        if label.is_some() {
+            allowed = allowed.without(Permissions::of(&[Permission::Container]));
+        }
+        let is_wildcard = plain.trim_start().starts_with('*');
+        if !is_wildcard && !allowed.contains(grant.permissions) {
+            return Err(refused("only get, put, delete and query apply to a label, and container to @*"));
+        }
+        Ok(Self { permissions: if is_wildcard { allowed } else { grant.permissions }, label, ..grant })
+    }
+
+    fn parse_plain(text: &str) -> Result<Self, AccessError> {
         let (permissions, pattern) = match text.split_once(':') {
             Some((permissions, pattern)) => (permissions, Some(pattern.trim())),
             None => (text, None),
@@ -55,7 +84,10 @@ impl Grant {
             if permissions.contains(',') || !is_valid || pattern.len() > CALL_PATTERN_BYTES_MAX {
                 return Err(AccessError::Call(text.trim().to_owned()));
             }
-            return Ok(Self { permissions: Permissions::NONE, containers: Containers::Endpoints(pattern.to_owned()) });
+            return Ok(Self {
+                containers: Containers::Endpoints(pattern.to_owned()),
+                ..Self::everywhere(Permissions::NONE)
+            });
         }
         let mut set = Permissions::NONE;
         for name in permissions.split(',').map(str::trim) {
@@ -67,7 +99,7 @@ impl Grant {
             };
             set = set.and(one);
         }
-        let Some(pattern) = pattern else { return Ok(Self { permissions: set, containers: Containers::All }) };
+        let Some(pattern) = pattern else { return Ok(Self::everywhere(set)) };
         let containers = containers(pattern).ok_or_else(|| AccessError::Pattern(pattern.to_owned()))?;
         if set == Permissions::ALL && containers != Containers::All {
             // Everything that there is to allow on a container.
@@ -76,13 +108,13 @@ impl Grant {
         if let Some(wide) = set.iter().find(|one| !one.is_for_containers() && containers != Containers::All) {
             return Err(AccessError::WholeCluster { permission: wide.name(), pattern: pattern.to_owned() });
         }
-        Ok(Self { permissions: set, containers })
+        Ok(Self { containers, ..Self::everywhere(set) })
     }
 
     /// A grant on all containers, or on the whole cluster.
     #[must_use]
     pub const fn everywhere(permissions: Permissions) -> Self {
-        Self { permissions, containers: Containers::All }
+        Self { permissions, containers: Containers::All, label: Some(Label::NONE) }
     }
 
     #[must_use]
@@ -90,14 +122,31 @@ impl Grant {
         self.permissions
     }
 
+    /// Whether it covers the unlabeled documents of all containers.
     #[must_use]
     pub fn is_everywhere(&self) -> bool {
-        self.containers == Containers::All
+        self.containers == Containers::All && self.label.as_ref().is_none_or(Label::is_none)
+    }
+
+    /// The label that it covers; `None` for all of them.
+    #[must_use]
+    pub fn label(&self) -> Option<&Label> {
+        self.label.as_ref()
+    }
+
+    /// Whether it has an `@`.
+    #[must_use]
+    pub fn names_labels(&self) -> bool {
+        self.label != Some(Label::NONE)
     }
 
     /// Whether the grant is about the container of this name.
     #[must_use]
     pub fn fits(&self, container: &str) -> bool {
+        // Stored code has no labels, and its caches ask only for a permission on the container.
+        if self.label.as_ref().is_some_and(|label| !label.is_none()) && is_system_container(container) {
+            return false;
+        }
         match &self.containers {
             Containers::All => true,
             Containers::Named(name) => name == container,
@@ -123,11 +172,13 @@ impl Grant {
 impl fmt::Display for Grant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.containers {
+            Containers::All if self.names_labels() => write!(f, "{}:*", self.permissions),
             Containers::All => write!(f, "{}", self.permissions),
             Containers::Named(name) => write!(f, "{}:{name}", self.permissions),
             Containers::Beginning(beginning) => write!(f, "{}:{beginning}*", self.permissions),
             Containers::Endpoints(pattern) => write!(f, "{CALL}:{pattern}"),
-        }
+        }?;
+        if self.names_labels() { write!(f, "@{}", self.label.as_ref().map_or("*", Label::as_str)) } else { Ok(()) }
     }
 }
 
@@ -145,6 +196,9 @@ mod tests {
             ("*", "*"),
             ("*:orders*", "get,put,delete,query,container:orders*"),
             ("operate,monitor", "monitor,operate"),
+            ("query, get: articles @ Embargo", "get,query:articles@embargo"),
+            ("*:a*@x", "get,put,delete,query:a*@x"),
+            ("*:*@*", "get,put,delete,query,container:*@*"),
             ("Call", "call:*"),
             ("call: shop.*", "call:shop.*"),
         ] {
@@ -164,6 +218,11 @@ mod tests {
             ("get:*orders", "\"*orders\" is not a container name"),
             ("get:or ders", "\"or ders\" is not a container name"),
             ("get,call:orders", "\"get,call:orders\" is not a valid grant on endpoints"),
+            ("get@embargo", "\"get@embargo\" is not a valid grant: a label follows a container"),
+            ("get:a@", "\"get:a@\" is not a valid grant: a label is *"),
+            ("get:a@b,c", "\"get:a@b,c\" is not a valid grant: a label is *"),
+            ("container:a@b", "\"container:a@b\" is not a valid grant: only get"),
+            ("admin:*@*", "\"admin:*@*\" is not a valid grant: only get"),
             ("call:a*b", "\"call:a*b\" is not a valid grant on endpoints"),
             ("get,monitor:orders", "monitor applies to the whole cluster and cannot be limited to \"orders\""),
         ] {

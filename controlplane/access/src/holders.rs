@@ -4,16 +4,22 @@
 use crate::caller::Caller;
 use crate::permission::Permission::{Container, Delete, Get, Put, Query};
 use crate::permission::Permissions;
-use phoenixmldb_types::{Access, DeletedContainer};
+use phoenixmldb_types::{Access, DeletedContainer, MapContainer};
 use std::collections::BTreeSet;
 
 const NEEDED: Permissions = Permissions::of(&[Get, Put, Delete, Query, Container]);
 
+/// Whether the caller holds the container under any name.
+fn holds_all(caller: &Caller, container: &MapContainer) -> bool {
+    // No container has the empty name, so only the grants on all containers fit it.
+    caller.rights.labels("", NEEDED).first_missing(&*container.labels).is_none()
+}
+
 /// The value of [`DeletedContainer::holders`] for a container that is deleted now.
 #[must_use]
-pub fn of_name(access: &Access, container: &str) -> BTreeSet<String> {
+pub fn of(access: &Access, container: &MapContainer) -> BTreeSet<String> {
     let callers = access.users.keys().cloned().map(Some).chain([None]).map(|user| Caller::of(access, user));
-    let holds = |caller: &Caller| caller.rights.on(container).contains(NEEDED) && !caller.rights.has(NEEDED);
+    let holds = |caller: &Caller| caller.check_all_labels(container, NEEDED).is_ok() && !holds_all(caller, container);
     callers.filter(holds).map(|caller| caller.user.unwrap_or_default()).collect()
 }
 
@@ -23,5 +29,5 @@ pub fn may_undelete(access: &Access, caller: &Caller, deleted: &DeletedContainer
     let name = caller.user.as_deref().unwrap_or_default();
     // The name of a user can be reused too.
     let is_same_user = access.users.get(name).is_none_or(|user| user.since_ms <= deleted.deleted_ms);
-    caller.rights.has(NEEDED) || deleted.holders.contains(name) && is_same_user
+    holds_all(caller, &deleted.container) || deleted.holders.contains(name) && is_same_user
 }

@@ -38,7 +38,7 @@ pub mod permission;
 pub mod rights;
 pub mod roles;
 
-pub use caller::{Call, Caller};
+pub use caller::{Call, Caller, Token};
 pub use calls::{Need, need};
 pub use endpoint::EndpointCall;
 pub use error::{AccessError, Denied};

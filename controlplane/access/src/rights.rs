@@ -2,6 +2,8 @@
 
 use crate::grant::Grant;
 use crate::permission::{Permission, Permissions};
+use phoenixmldb_types::{Label, Labels};
+use std::collections::BTreeMap;
 
 /// What a caller may do with a container.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,14 +32,15 @@ impl Rights {
         for grant in grants {
             if grant.is_everywhere() {
                 rights.everywhere = rights.everywhere.and(grant.permissions());
-            } else if !rights.some.contains(&grant) {
+            }
+            if (!grant.is_everywhere() || grant.names_labels()) && !rights.some.contains(&grant) {
                 rights.some.push(grant);
             }
         }
         rights
     }
 
-    /// Whether the caller has these permissions on the whole cluster and on all containers.
+    /// Whether the caller has these permissions on the whole cluster, and on the unlabeled documents of all containers.
     #[must_use]
     pub fn has(&self, needed: Permissions) -> bool {
         self.everywhere.contains(needed)
@@ -49,7 +52,34 @@ impl Rights {
         !self.everywhere.for_containers().is_empty()
     }
 
-    /// The permissions on the container of this name, whether there is one or not.
+    /// The labels of the documents on which the caller has all these permissions; without any, on which it has some. An
+    /// administrator could grant itself every label.
+    #[must_use]
+    pub fn labels(&self, container: &str, needed: Permissions) -> Labels {
+        let is_enough = |has: Permissions| !has.is_empty() && has.contains(needed);
+        let fitting = || self.some.iter().filter(|grant| grant.fits(container));
+        let granted = |label: Option<&Label>, others: Permissions| {
+            fitting().filter(|grant| grant.label() == label).fold(others, |all, grant| all.and(grant.permissions()))
+        };
+        let on_all =
+            if self.everywhere.has(Permission::Admin) { self.on(container) } else { granted(None, Permissions::NONE) };
+        if is_enough(on_all) {
+            return Labels::All;
+        }
+        let has_unlabeled = is_enough(granted(Some(&Label::NONE), on_all.and(self.everywhere.for_containers())));
+        let mut named = BTreeMap::<&Label, Permissions>::new();
+        for (label, grant) in fitting().filter_map(|grant| Some((grant.label().filter(|it| !it.is_none())?, grant))) {
+            let has = named.entry(label).or_insert(on_all);
+            *has = has.and(grant.permissions());
+        }
+        if has_unlabeled && named.is_empty() {
+            return Labels::Unlabeled;
+        }
+        let named = named.into_iter().filter(|(_, has)| is_enough(*has)).map(|(label, _)| label.clone());
+        named.chain(has_unlabeled.then_some(Label::NONE)).collect()
+    }
+
+    /// The permissions on some documents of the container of this name, whether there is one or not.
     #[must_use]
     pub fn on(&self, container: &str) -> Permissions {
         let some = self.some.iter().filter(|grant| grant.fits(container));
@@ -115,10 +145,31 @@ mod tests {
         assert_eq!(Rights::ALL.check("orders", Permissions::ALL.for_containers()), Verdict::Allowed);
     }
 
+    #[test]
+    fn each_label_needs_its_own_grant() {
+        let labels = |grants: &[&str], needed: &[Permission]| match rights(grants).labels("a", Permissions::of(needed))
+        {
+            Labels::All => "*".to_owned(),
+            Labels::Unlabeled => "[]".to_owned(),
+            Labels::Only(all) => all.iter().map(|label| format!("[{label}]")).collect(),
+        };
+        let (get, put) = (Permission::Get, Permission::Put);
+        assert_eq!(labels(&["get,put,delete,query,container,monitor,operate"], &[get]), "[]");
+        assert_eq!(labels(&["*"], &[get]), "*");
+        assert_eq!(labels(&["get:a@x", "get:b@y"], &[get]), "[x]");
+        assert_eq!(labels(&["get", "get:*@x", "put:a@y"], &[get]), "[][x]");
+        assert_eq!(labels(&["get", "get:*@x", "put:a@y"], &[]), "[][x][y]");
+        assert_eq!(labels(&["get:a@*", "put:a@y"], &[get, put]), "[y]");
+        assert_eq!(labels(&["get:*@*", "put"], &[get]), "*");
+        assert_eq!(labels(&["get:*@*", "put"], &[put]), "[]");
+        assert_eq!(labels(&["admin"], &[get]), "");
+        assert!(rights(&["get:*@x"]).on("xquery-modules").is_empty());
+    }
+
     proptest! {
         /// One more grant never takes anything away.
         #[test]
-        fn grants_only_add(texts in prop::collection::vec("(get|put|query|\\*)(:(a|ab|b)\\*?)?", 1..6), name in "[ab]{1,3}") {
+        fn grants_only_add(texts in prop::collection::vec("(get|put|query|\\*)(:(a|ab|b)\\*?(@(x|y|\\*))?)?", 1..6), name in "[ab]{1,3}") {
             let grants: Vec<Grant> = texts.iter().map(|text| Grant::parse(text).unwrap()).collect();
             let all = Rights::of(grants.clone());
             for grant in grants {

@@ -54,6 +54,9 @@ impl Controller {
                 let at = Some(self.change_timestamp().await);
                 self.propose_and_publish(&Command::UpdateContainer { name, change, at, call_id, now_ms }).await?
             }
+            ContainerChange::Labels(labels) => {
+                self.propose_and_publish(&Command::AddLabels { name, labels, now_ms }).await?
+            }
             ContainerChange::Rules(update) => {
                 self.propose_and_publish(&Command::SetRules { name, update: *update, call_id, now_ms }).await?
             }

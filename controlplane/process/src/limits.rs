@@ -40,9 +40,9 @@ pub const STREAMS_MAX: u32 = 4_096;
 /// cancel all its calls. Beyond this number the server closes the connection with all calls on it.
 pub const RESETS_PENDING_MAX: usize = STREAMS_MAX as usize;
 
-/// Most bytes of the headers of one request, in bytes: a password or key of the greatest length, traces and what proxies
-/// add fit in several times.
-pub const HEADERS_BYTES_MAX: u32 = 16 << 10;
+/// Most bytes of the headers of one request, in bytes: a token of the greatest length, and as much again for cookies, traces and
+/// what proxies add.
+pub const HEADERS_BYTES_MAX: u32 = 32 << 10;
 
 /// Bytes that a client may send in one call before they are read, in bytes: 80 MB/s of a snapshot with 100 ms to the
 /// other site.
@@ -328,3 +328,15 @@ pub(crate) const SETTLING_PAUSE_MS: u64 = 2 * phoenixmldb_controller::limits::HE
 /// Longest time for which that is tried, in milliseconds: enough to notice a stopped node twice and to elect leaders, and less than
 /// the default timeout of a call.
 pub(crate) const SETTLING_MS_MAX: u64 = 15_000;
+
+/// Time between two fetches of a provider's keys, in milliseconds: a withdrawn key is trusted for at most this long.
+pub(crate) const KEYS_FETCH_INTERVAL_MS: u64 = 3_600_000;
+
+/// The same after a fetch has failed, in milliseconds: `doctor` soon stops reporting an outage that is over.
+pub(crate) const KEYS_RETRY_INTERVAL_MS: u64 = 60_000;
+
+/// Shortest time between two fetches for tokens with unknown keys, in milliseconds: strangers can send such tokens.
+pub(crate) const KEYS_FETCH_PAUSE_MS: u64 = 10_000;
+
+/// Most verified tokens that a node remembers: the people who are active at once. Others cost one signature check for each call.
+pub(crate) const TOKENS_REMEMBERED_MAX: usize = 4_096;

@@ -39,6 +39,7 @@ use crate::security::follow::Follower;
 use crate::security::given_users;
 use crate::security::node_security::NodeSecurity;
 use crate::security::proposed_hosts::ProposedHosts;
+use crate::security::provider_keys::ProviderKeys;
 use crate::security::secure_with::SecureWith;
 use crate::security::signer::Signer;
 use crate::security::user_reset;
@@ -482,17 +483,26 @@ impl Process {
         let view = View::new(self.own.name.clone(), link.client().clone(), link.map(), self.config.clock.clone());
         let ticker = groups.ticker();
         tokio::spawn(incidents.supervise("cluster view", view.clone(), move |view| view.keep_fresh(ticker)));
+        let provider_keys = Arc::new(ProviderKeys::new(link, self.config.clock.clone()));
+        tokio::spawn(incidents.supervise("provider keys", provider_keys.clone(), move |keys| keys.follow(ticker)));
         let mut client = RoutesBuilder::default();
         let admin = LocalAdmin {
             cluster: Arc::new(AdminRpc::new(view.clone())),
-            access: Arc::new(AccessRpc::new(view.clone(), self.config.clock.clone())),
+            access: Arc::new(AccessRpc::new(view.clone(), self.config.clock.clone(), provider_keys.clone())),
         };
         client.add_service(ClusterServiceServer::from_arc(admin.cluster.clone()));
         client.add_service(AccessServiceServer::from_arc(admin.access.clone()));
         health::add(&mut client, self.config.data_role, &self.readiness)?;
         (data_role.add_client_services)(&mut client);
         let (security, given) = (self.security.clone(), self.config.access.clone());
-        let gate = Gate::new(&self.config, link, self.dir.path(), security.clone(), self.proposed_hosts.clone());
+        let gate = Gate::new(
+            &self.config,
+            link,
+            self.dir.path(),
+            security.clone(),
+            self.proposed_hosts.clone(),
+            provider_keys,
+        );
         if let Some(given) = given {
             let follow = move |link: Link| given_users::follow(given.clone(), link.client().clone(), link.map());
             tokio::spawn(incidents.supervise("configured users", link.clone(), follow));

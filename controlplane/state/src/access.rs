@@ -6,7 +6,7 @@ use crate::limits::{KEYS_PER_USER_MAX, ROLES_MAX, USERS_MAX};
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
-use crate::trusted_hosts;
+use crate::{providers, trusted_hosts};
 use phoenixmldb_access::{Grant, Permission, Permissions, roles};
 use phoenixmldb_types::access::{Access, User};
 use std::collections::{BTreeMap, BTreeSet};
@@ -81,6 +81,7 @@ fn import(access: &mut Access, backup: &Access, now_ms: u64) -> Result<String, R
         *count += 1;
         access.keys.insert(id.clone(), key.clone());
     }
+    providers::import(access, backup)?;
     if let (Some(hosts), Some(saved)) = (&mut access.hosts, &backup.hosts) {
         trusted_hosts::allow(hosts, &saved.networks)?;
     }
@@ -181,6 +182,9 @@ fn carry_out(access: &mut Access, change: &AccessChange, now_ms: u64) -> Result<
             if !users.is_empty() && name != roles::ANONYMOUS {
                 return refuse(AccessRefusal::RoleInUse { role: name.clone(), users });
             }
+            if name != roles::ANONYMOUS {
+                providers::check_unmapped(access, name)?;
+            }
             access.roles.remove(name);
             format!("role {name} removed")
         }
@@ -199,6 +203,7 @@ fn carry_out(access: &mut Access, change: &AccessChange, now_ms: u64) -> Result<
         }
         AccessChange::Import { access: backup } => import(access, backup, now_ms)?,
         AccessChange::Hosts(change) => trusted_hosts::change(&mut access.hosts, change)?,
+        AccessChange::Provider { name, change } => providers::change(access, name, change)?,
         AccessChange::RequireLogin { required } => {
             if *required && access.users.is_empty() {
                 return refuse(AccessRefusal::NoUser);
@@ -218,6 +223,9 @@ pub fn changed(before: &Access, change: &AccessChange, now_ms: u64) -> Result<(A
     let text = carry_out(&mut access, change, now_ms)?;
     if let Some(hosts) = access.hosts.as_mut().filter(|_| !access.users.is_empty()) {
         hosts.is_adopting = false;
+    }
+    if access.is_open() && !access.providers.is_empty() {
+        return refuse(AccessRefusal::ProviderNeedsAdmin);
     }
     if access != *before && !access.users.is_empty() && !has_admin(&access) {
         return refuse(AccessRefusal::NoAdmin);

@@ -1,6 +1,7 @@
 //! What can be changed about users, roles and keys, and why a change is refused.
 
 use phoenixmldb_types::access::{Access, Hidden, Key};
+use phoenixmldb_types::provider::{Discovery, ProviderSettings};
 use phoenixmldb_types::{Code, Network, TrustedHosts};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -57,6 +58,27 @@ pub enum AccessChange {
     },
     /// Changes the trusted hosts.
     Hosts(HostChange),
+    /// Changes an identity provider.
+    Provider {
+        name: String,
+        change: ProviderChange,
+    },
+}
+
+/// A change of one identity provider.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ProviderChange {
+    /// Adds it, or replaces all but its mappings.
+    Set(Box<(ProviderSettings, Discovery)>),
+    /// A node has fetched something new from it.
+    Discover(Discovery),
+    /// Replaces the roles of a group. Without any, the mapping is removed.
+    Map {
+        group: String,
+        roles: BTreeSet<String>,
+    },
+    Remove,
 }
 
 /// A change of the hosts from which requests need no credentials.
@@ -85,6 +107,7 @@ impl AccessChange {
             | Self::SetUser { name, .. }
             | Self::RemoveUser { name }
             | Self::SetRole { name, .. }
+            | Self::Provider { name, .. }
             | Self::RemoveRole { name } => name,
             Self::AddKey { id, .. } | Self::RemoveKey { id } => id,
             Self::RequireLogin { required: true } => "login",
@@ -138,15 +161,28 @@ pub enum AccessRefusal {
     HostIsCovered { host: Network, network: Network },
     #[error("a node must present a join token once the cluster has users")]
     NodesNeedTokens,
+    #[error("identity provider {0:?} does not exist")]
+    ProviderNotFound(String),
+    #[error("the name {name:?} belongs to the issuer {issuer:?}, whose users would be confused with those of another")]
+    ProviderNameTaken { name: String, issuer: String },
+    #[error("identity provider {0:?} already has this issuer")]
+    IssuerTaken(String),
+    #[error("role {role:?} is mapped to group {group:?} of identity provider {provider:?}")]
+    RoleIsMapped { role: String, provider: String, group: String },
+    /// A cluster without local users checks no permissions, and nobody could repair a provider.
+    #[error("a cluster with an identity provider needs a local administrator")]
+    ProviderNeedsAdmin,
 }
 
 impl AccessRefusal {
     #[must_use]
     pub const fn code(&self) -> Code {
         match self {
-            Self::UserNotFound(_) | Self::RoleNotFound(_) | Self::KeyNotFound(_) | Self::BadGrant(_) => {
-                Code::InvalidArgument
-            }
+            Self::UserNotFound(_)
+            | Self::RoleNotFound(_)
+            | Self::KeyNotFound(_)
+            | Self::ProviderNotFound(_)
+            | Self::BadGrant(_) => Code::InvalidArgument,
             Self::UserExists(_)
             | Self::RoleIsFixed(_)
             | Self::RoleInUse { .. }
@@ -158,6 +194,10 @@ impl AccessRefusal {
             | Self::AnonymousIsLimited
             | Self::NoTrustedHosts
             | Self::HostIsCovered { .. }
+            | Self::ProviderNameTaken { .. }
+            | Self::IssuerTaken(_)
+            | Self::RoleIsMapped { .. }
+            | Self::ProviderNeedsAdmin
             | Self::NodesNeedTokens => Code::Refused,
             Self::UntrustedHost(_) => Code::PermissionDenied,
         }
@@ -182,7 +222,14 @@ impl AccessRefusal {
             Self::AnonymousAdmin => {
                 "grant it to a user instead: phoenixmldb-cluster user add NAME --role admin".to_owned()
             }
-            Self::NoAdmin | Self::NoUser => "phoenixmldb-cluster user add NAME --role admin".to_owned(),
+            Self::ProviderNotFound(_) | Self::IssuerTaken(_) => "phoenixmldb-cluster oidc ls".to_owned(),
+            Self::ProviderNameTaken { .. } => "choose another name for the provider".to_owned(),
+            Self::RoleIsMapped { provider, group, .. } => {
+                format!("phoenixmldb-cluster oidc map {} --none", phoenixmldb_types::shell::operands([provider, group]))
+            }
+            Self::NoAdmin | Self::NoUser | Self::ProviderNeedsAdmin => {
+                "phoenixmldb-cluster user add NAME --role admin".to_owned()
+            }
             Self::LastUser => "phoenixmldb-cluster secure login --undo".to_owned(),
             Self::AnonymousIsLimited => "to lift them, run: phoenixmldb-cluster role rm anonymous".to_owned(),
             Self::NoTrustedHosts => "retry shortly; check with: phoenixmldb-cluster status".to_owned(),

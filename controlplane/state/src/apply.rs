@@ -117,6 +117,7 @@ fn change(state: &mut ClusterState, command: &Command, rules: Rules) -> Result<O
                 name_vacated_at: None,
                 name_held_during: None,
                 has_scalar_keys,
+                labels: Default::default(),
                 retention: Default::default(),
                 rules: Default::default(),
             };
@@ -143,6 +144,7 @@ fn change(state: &mut ClusterState, command: &Command, rules: Rules) -> Result<O
         Command::UpdateContainer { name, change, at, now_ms, .. } => {
             retention::change(state, name, *change, *at, *now_ms)
         }
+        Command::AddLabels { name, labels, now_ms } => crate::labels::add(state, name, labels, *now_ms),
         Command::SetRules { name, update, now_ms, .. } => rules::set(state, name, update, *now_ms),
         Command::ReleaseNames { map_version } => Ok(renames::release(state, *map_version)),
         Command::NodeStateChanged { node, state: new, reason, now_ms } => {

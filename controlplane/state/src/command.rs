@@ -234,6 +234,8 @@ pub enum Command {
     },
     /// Every data node has stored this version of the cluster map, so the names that were vacated up to it are free.
     ReleaseNames { map_version: u64 },
+    /// Adds to the labels of a container.
+    AddLabels { name: ContainerName, labels: Vec<phoenixmldb_types::Label>, now_ms: u64 },
     /// Changes the history or expiry of a container.
     UpdateContainer {
         name: ContainerName,
@@ -414,6 +416,7 @@ impl Command {
             | Self::RecordRepair { .. }
             | Self::UndeleteContainer { .. }
             | Self::PurgeContainers { .. }
+            | Self::AddLabels { .. }
             | Self::ChangeAccess { .. } => None,
         }
     }

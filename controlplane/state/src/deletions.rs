@@ -33,7 +33,7 @@ pub(crate) fn delete(
         make_room(state, now_ms);
         let map_version = state.version;
         state.deleted.revision = map_version;
-        let holders = holders::of_name(&state.access, name.as_str());
+        let holders = holders::of(&state.access, &container);
         state.deleted.containers.push(DeletedContainer {
             container,
             deleted_at,

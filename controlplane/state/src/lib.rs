@@ -62,6 +62,7 @@ mod deletions;
 mod encoding;
 mod index_list;
 mod indexes;
+mod labels;
 pub mod limits;
 mod lost_disks;
 mod maintenance;
@@ -71,6 +72,7 @@ pub mod node_state;
 mod nodes;
 pub mod outcome;
 mod placing;
+mod providers;
 mod recovery;
 pub mod refusal;
 pub mod renames;
@@ -89,7 +91,7 @@ mod value_directories_test;
 #[cfg(test)]
 mod apply_test;
 
-pub use access_change::{AccessChange, AccessRefusal, HostChange};
+pub use access_change::{AccessChange, AccessRefusal, HostChange, ProviderChange};
 pub use apply::apply;
 pub use automatic_indexes::is_ageing_due;
 pub use balancing_mode::Balancing;

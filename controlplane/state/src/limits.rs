@@ -66,3 +66,9 @@ pub const FORMER_NAMES_MAX: usize = 2_048;
 
 /// Most changes of expiry that are remembered, in changes: a mistake is noticed long before so many others follow.
 pub const FORMER_EXPIRIES_MAX: usize = 256;
+
+/// Most identity providers, including removed ones: one for each tenant of a large installation. Every node holds their keys.
+pub const PROVIDERS_MAX: usize = 256;
+
+/// Most mapped groups of all providers: as many as there can be users.
+pub const MAPPINGS_MAX: usize = USERS_MAX;

@@ -93,6 +93,7 @@ impl Recovery<'_> {
                 name_vacated_at: None,
                 name_held_during: None,
                 has_scalar_keys: false,
+                labels: Default::default(),
                 retention: Default::default(),
                 rules: Default::default(),
             };

@@ -8,10 +8,11 @@
 //! ```
 
 use crate::shards::router::Router;
+use phoenixmldb_access::Permission;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_shard::Change;
+use phoenixmldb_shard::{Change, Dates};
 use phoenixmldb_store::{EncodedDocument, Placement};
-use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, ShardId, Timestamp};
+use phoenixmldb_types::{Actor, Author, ContainerId, ContainerName, DocumentName, MapContainer, ShardId, Timestamp};
 use std::collections::BTreeMap;
 
 /// Identifies a document as the shards do.
@@ -55,12 +56,28 @@ pub struct Write {
     pub change: Change,
     /// The hash of the shard key to which its query was restricted. It must not replace a document that the query could not see.
     pub restricted_to: Option<u64>,
+    /// It is set when a transaction takes the write, because the calls of one transaction can have different rights.
+    pub actor: Actor,
+}
+
+/// What a version was in the cluster of its backup.
+#[derive(Clone, Debug)]
+pub struct Original {
+    pub dates: Dates,
+    pub author: Option<Author>,
+}
+
+pub(crate) const fn permission_for(change: &Change) -> Permission {
+    match change {
+        Change::Put(_) => Permission::Put,
+        Change::Delete | Change::Expire => Permission::Delete,
+    }
 }
 
 impl Write {
     #[must_use]
-    pub const fn new(container: ContainerName, change: Change) -> Self {
-        Self { container, change, restricted_to: None }
+    pub fn new(container: ContainerName, change: Change) -> Self {
+        Self { container, change, restricted_to: None, actor: Actor::default() }
     }
 }
 
@@ -197,6 +214,7 @@ mod tests {
             name_vacated_at: None,
             name_held_during: None,
             has_scalar_keys: false,
+            labels: Default::default(),
             retention: Default::default(),
             rules: Default::default(),
         }]);

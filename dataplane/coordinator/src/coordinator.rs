@@ -2,7 +2,7 @@
 //!
 //! The requests of clients are further methods of [`Coordinator`], in the folders `documents` and `transactions`.
 
-use crate::change::{DocumentKey, Write};
+use crate::change::{DocumentKey, Original, Write, permission_for};
 use crate::control_plane::ControlPlane;
 use crate::documents::coverage::Coverage;
 use crate::limits::READ_QUORUM_WAIT_MS;
@@ -16,7 +16,7 @@ use crate::transactions::attempt::RecentConflicts;
 use crate::transactions::read_log::ReadLog;
 use crate::transactions::table::TransactionTable;
 use crate::value_directories::budget::EntryAdmission;
-use phoenixmldb_access::{Call, Permission, Permissions};
+use phoenixmldb_access::{Call, Caller, Permission, Permissions};
 use phoenixmldb_protocol::calls;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::shard_transport::ShardTransport;
@@ -25,12 +25,14 @@ use phoenixmldb_runtime::admission::{QueryAdmission, Slot};
 use phoenixmldb_runtime::query_shape::QueryShape;
 use phoenixmldb_runtime::shape_statistics::ShapeStatistics;
 use phoenixmldb_schema::ValidatorCache;
-use phoenixmldb_shard::{Change, Dates, Outcome, ShardCommand};
+use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::idempotency::IdempotencyKey;
 use phoenixmldb_types::limits::{LEADER_WAIT_MS, TRANSACTION_BYTES_MAX};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ClusterMap, Code, ContainerId, ContainerName, MapContainer, MapNode, ShardId, Timestamp};
+use phoenixmldb_types::{
+    ClusterMap, Code, ContainerId, ContainerName, MapContainer, MapNode, ShardId, Timestamp, Visibility,
+};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,8 +44,10 @@ pub struct Coordinator {
     shared: Arc<Shared>,
     /// Puts store their text as it is, because it is restored from a backup.
     is_verbatim: bool,
-    /// The dates that the put had in the cluster of its backup.
-    restored_dates: Option<Dates>,
+    /// What the put was in the cluster of its backup.
+    original: Option<Original>,
+    /// Takes the place of the caller's labels, for a read on behalf of another node's request.
+    given_visibility: Option<Visibility>,
     /// The request may use a container that an atomic restore has not finished.
     sees_restores: bool,
     /// The container that the request means, whatever its name has stood for at other times.
@@ -105,7 +109,8 @@ impl Coordinator {
         Self {
             shared: Arc::new(shared),
             is_verbatim: false,
-            restored_dates: None,
+            original: None,
+            given_visibility: None,
             sees_restores: false,
             meant_container: None,
             given_timestamp: None,
@@ -185,14 +190,25 @@ impl Coordinator {
         Self { is_verbatim, sees_restores: true, ..self.needing(needed) }
     }
 
-    /// For one put that keeps the dates of a backup, and is therefore verbatim.
+    /// For one put that keeps the dates and the author of a backup, and is therefore verbatim.
     #[must_use]
-    pub fn with_restored_dates(&self, restored_dates: Option<Dates>) -> Self {
-        Self { restored_dates, ..self.verbatim_if(restored_dates.is_some()) }
+    pub fn with_original(&self, original: Option<Original>) -> Self {
+        let verbatim = self.verbatim_if(original.is_some());
+        Self { original, ..verbatim }
     }
 
-    pub(crate) fn restored_dates(&self) -> Option<Dates> {
-        self.restored_dates
+    pub(crate) fn original(&self) -> Option<&Original> {
+        self.original.as_ref()
+    }
+
+    /// A clone whose reads see this, whatever its caller may see.
+    #[must_use]
+    pub fn seeing(&self, visible: Visibility) -> Self {
+        Self { given_visibility: Some(visible), ..self.clone() }
+    }
+
+    pub(crate) fn given_visibility(&self) -> Option<&Visibility> {
+        self.given_visibility.as_ref()
     }
 
     /// A clone that describes or repairs a container, even while an atomic restore hides its documents.
@@ -262,6 +278,11 @@ impl Coordinator {
     #[must_use]
     pub fn call(&self) -> &Call {
         &self.call
+    }
+
+    #[must_use]
+    pub fn caller(&self) -> &Caller {
+        &self.call.caller
     }
 
     /// The user who has sent the request; `None` for a caller without a login.
@@ -371,6 +392,11 @@ impl Coordinator {
     /// Checks what the request needs on a container, whether there is such a container or not.
     pub fn check_container(&self, name: &ContainerName) -> Result<(), CoordinatorError> {
         match self.call.sees(name.as_str())? {
+            // Changing a container affects documents of every label.
+            true if self.call.needed.has(Permission::Container) => {
+                let map = self.shared.router.map().ok();
+                map.as_ref().and_then(|map| map.container(name)).map_or(Ok(()), |known| self.check_all_labels(known))
+            }
             true => Ok(()),
             // As for a container that does not exist, the state of the cluster comes first.
             false => {
@@ -389,11 +415,7 @@ impl Coordinator {
             return Ok(());
         }
         changes.into_iter().try_for_each(|(_, write)| {
-            let needed = match write.change {
-                Change::Put(_) => Permission::Put,
-                Change::Delete | Change::Expire => Permission::Delete,
-            };
-            self.needing(Permissions::of(&[needed])).check_container(&write.container)
+            self.needing(Permissions::of(&[permission_for(&write.change)])).check_container(&write.container)
         })
     }
 

@@ -4,7 +4,7 @@
 //! layout must not change. It guards against mistakes, not attacks: a client can only mislead itself.
 
 use phoenixmldb_shard::SessionStamp;
-use phoenixmldb_types::Metadata;
+use phoenixmldb_types::{Label, Metadata};
 use xxhash_rust::xxh3::Xxh3;
 
 #[derive(Clone)]
@@ -39,6 +39,14 @@ impl Fingerprint {
             self.field(key).field(value);
         }
         self
+    }
+
+    /// Adds nothing without a label, as in releases that had none.
+    pub(crate) fn label(&mut self, label: Option<&Label>) -> &mut Self {
+        match label {
+            Some(label) => self.field("label").field(label.as_str()),
+            None => self,
+        }
     }
 
     /// Appends to the last field, which has no length so that it can arrive in pieces of any size.

@@ -52,6 +52,7 @@ pub mod engine;
 mod feed;
 pub mod fingerprint;
 mod generation;
+mod labels;
 pub mod limits;
 mod local_reads;
 mod migrations;

@@ -43,7 +43,7 @@ fn a_later_reader_knows_the_finished_jobs_as_one_range() {
     let mut replica = drained_queue();
     assert_sees(&replica, replica.now, &[100].into());
     replica.write(300, Some(&job(300)));
-    let reader = replica.executor.reader(replica.ready(replica.now), PLACE.1);
+    let reader = replica.executor.reader(replica.ready(replica.now), PLACE.1, &phoenixmldb_types::Visibility::ALL);
     let document = |name| keyspace::document(PLACE.0, PLACE.1, &DocumentName::parse(name).unwrap());
     let posting = |name, at| Posting::number(IndexKey(1), at).key(&document(name));
     for (space, first, last) in [

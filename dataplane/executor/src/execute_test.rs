@@ -199,7 +199,8 @@ fn a_panic_fails_only_its_shard_and_frees_its_slot() {
     let [Err(TransportError::Failed(reason)), Ok(_)] = &parts[..] else { panic!("{parts:?}") };
     assert!(reason.contains("nobody has foreseen this"), "{reason}");
     let _runtime = RUNTIME.enter();
-    let scan = replica.executor.scan(replica.executor.reader(broken(), PLACE.1), None);
+    let scan =
+        replica.executor.scan(replica.executor.reader(broken(), PLACE.1, &phoenixmldb_types::Visibility::ALL), None);
     assert!(matches!(block_on_stream(scan).collect::<Vec<_>>()[..], [Err(TransportError::Failed(_))]));
     let page = phoenixmldb_types::exposition::text(&replica.executor.metrics());
     assert!(page.contains("\nphoenixmldb_fragments_running 0\n"), "{page}");

@@ -31,7 +31,7 @@ use phoenixmldb_store::MemoryKv;
 use phoenixmldb_store::mvcc::VersionInfo;
 use phoenixmldb_types::exposition::Family;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp, Visibility};
 use phoenixmldb_xdm::{Atomic, Tree};
 use std::cell::{OnceCell, RefCell};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -107,13 +107,13 @@ impl Executor {
     }
 
     #[must_use]
-    pub fn reader(&self, replica: ReadyReplica, container: ContainerId) -> ShardReader {
-        ShardReader::new(replica, container, self.caches.clone())
+    pub fn reader(&self, replica: ReadyReplica, container: ContainerId, visible: &Visibility) -> ShardReader {
+        ShardReader::new(replica, container, visible, self.caches.clone())
     }
 
     #[must_use]
     pub fn prepare(self: &Arc<Self>, invocation: Invocation) -> Execution {
-        let joined = self.fetches.share(&invocation.request.joined, invocation.request.read);
+        let joined = self.fetches.share(&invocation.request);
         let key = (invocation.request.container, xxh3_64(invocation.request.query.as_bytes()));
         let Ok(history) =
             self.histories.get_or_insert_with(&key, || Ok::<_, !>((Arc::default(), size_of::<History>())));
@@ -256,8 +256,11 @@ impl Execution {
     pub fn add(&self, replicas: Vec<ReadyReplica>) -> Vec<FragmentStream> {
         let SharedRequest { executor, invocation, snapshot, ordered, .. } = &*self.request;
         let request = &invocation.request;
-        let reader =
-            |replica| Arc::new(executor.reader(replica, request.container).for_fragment(request, snapshot.clone()));
+        let reader = |replica| {
+            Arc::new(
+                executor.reader(replica, request.container, &request.visible).for_fragment(request, snapshot.clone()),
+            )
+        };
         let readers = Vec::from_iter(replicas.into_iter().map(reader));
         // A shard that is asked again has to find the same keys, so the timestamp must be fixed.
         if request.limit_spans_shards && request.read.timestamp().is_some() {
@@ -279,7 +282,8 @@ impl Execution {
         let guard = Arc::new(StateChanges::default()).guard();
         let kv = Arc::new(MemoryKv::default());
         let empty = ReadyReplica { kv, shard: ShardId(0), read_ts: Timestamp::MAX, guard, coordinator };
-        let reader = self.request.executor.reader(empty, self.request.invocation.request.container);
+        let reader =
+            self.request.executor.reader(empty, self.request.invocation.request.container, &Visibility::default());
         let trees: Arc<[_]> = trees.into();
         let mut streams = self.start(vec![Arc::new(reader)], move |shared, run| {
             let mut documents = Scanned::named(trees.iter().map(|(name, _)| name.clone()).collect());

@@ -34,7 +34,12 @@ pub(crate) const PLACE: (ShardId, ContainerId) = (ShardId(1), ContainerId(1));
 pub(crate) static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Builder::new_current_thread().build().unwrap());
 
 pub(crate) fn write(kv: &MemoryKv, changes: &StateChanges, name: &str, change: Change, commit_ts: u64) {
-    let ops = vec![WriteOp { name: DocumentName::parse(name).unwrap(), change, precondition: Precondition::Any }];
+    let ops = vec![WriteOp {
+        name: DocumentName::parse(name).unwrap(),
+        change,
+        precondition: Precondition::Any,
+        actor: Default::default(),
+    }];
     let commit_ts = Timestamp(commit_ts);
     let command = ShardCommand::Write { epoch: Epoch(0), container: PLACE.1, commit_ts, session: None, ops };
     carry_out(kv, changes, &command);
@@ -64,6 +69,8 @@ pub(crate) fn request(fragment: &str, output: Output) -> FragmentRequest {
         Reduction::None | Reduction::Stop(_) => 0,
     };
     FragmentRequest {
+        visible: phoenixmldb_types::Visibility::ALL,
+        joined_visible: Vec::new(),
         container: PLACE.1,
         container_name: "c".to_owned(),
         folder: String::new(),
@@ -141,6 +148,7 @@ impl Replica {
             name_vacated_at: None,
             name_held_during: None,
             has_scalar_keys: false,
+            labels: Default::default(),
             retention: Default::default(),
             rules: Default::default(),
         };

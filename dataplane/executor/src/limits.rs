@@ -397,3 +397,6 @@ pub const SEARCHED_DOCUMENTS_MIN: usize = 2;
 /// Documents of an index's segment for each that it shares with a segment of the columns, up to which a table maps between them.
 /// The table then takes at most four times the memory of the list.
 pub const UNSHARED_PER_PAIR_MAX: usize = 8;
+
+/// Usual size of the cached set of a segment's documents that a reader may not see, in bytes: a bit for each of a few thousand.
+pub const HIDDEN_DOCUMENTS_BYTES: u64 = 1_024;

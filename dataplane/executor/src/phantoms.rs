@@ -18,7 +18,7 @@ use phoenixmldb_shard::{Change, Refusal};
 use phoenixmldb_store::mvcc::{self, Record};
 use phoenixmldb_store::{EncodedDocument, keyspace, version_gc};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{DocumentName, Timestamp};
+use phoenixmldb_types::{DocumentName, Label, Timestamp};
 use phoenixmldb_xdm::{Function, Item, QueryBudget, Sequence, Tree};
 use phoenixmldb_xquery::distribute::{FragmentPlan, Needs};
 use phoenixmldb_xquery::{DynamicContext, NoResolver};
@@ -131,16 +131,7 @@ impl Version<'_> {
                 document.uncached_tree(container_name, document.open()?)
             }
             Self::Held(name, content) => {
-                let stored = Stored {
-                    name: DocumentName::clone(name),
-                    version: Timestamp::ZERO,
-                    created: Timestamp::ZERO,
-                    bytes: content.text_bytes,
-                    nodes: content.nodes,
-                    content_hash: content.content_hash,
-                    placed_by: None,
-                    media_type: None,
-                };
+                let stored = Stored::uncommitted(DocumentName::clone(name), content);
                 trees::tree(container_name, &stored, content).map_err(failed)
             }
         }
@@ -150,13 +141,19 @@ impl Version<'_> {
 /// A version, with what the selections so far have read of it.
 struct Examined<'a> {
     version: Version<'a>,
+    label: Label,
     keys: HashMap<&'a ValueSource, Keys>,
     tree: Option<Arc<Tree>>,
 }
 
 impl<'a> Examined<'a> {
-    fn new(version: Version<'a>) -> Self {
-        Self { version, keys: HashMap::new(), tree: None }
+    /// `before` is the label that a held version keeps.
+    fn new(version: Version<'a>, before: Option<&Label>) -> Self {
+        let label = match &version {
+            Version::Stored(version) => version.info.label.clone(),
+            Version::Held(_, content) => content.label_after(before),
+        };
+        Self { version, label, keys: HashMap::new(), tree: None }
     }
 }
 
@@ -187,8 +184,10 @@ impl<'a> Validator<'a> {
         if old.is_none() && self.is_erased(name)? {
             return Ok(true);
         }
-        let mut old = old.map(Version::Stored).map(Examined::new);
-        let mut new = new.filter(|_| !planted::on(Bug::SelectionIgnoresNew)).map(Examined::new);
+        let label = old.as_ref().map(|old| old.info.label.clone());
+        let examined = |version| Examined::new(version, label.as_ref());
+        let mut old = old.map(Version::Stored).map(examined);
+        let mut new = new.filter(|_| !planted::on(Bug::SelectionIgnoresNew)).map(examined);
         for selection in self.selections.iter().filter(|one| one.covers(name)) {
             let is_same = match self.contribution(selection, old.as_mut())? {
                 Contribution::Nothing => matches!(self.contribution(selection, new.as_mut())?, Contribution::Nothing),
@@ -225,7 +224,8 @@ impl<'a> Validator<'a> {
         selection: &'s Selection<'_>,
         examined: Option<&mut Examined<'s>>,
     ) -> Result<Contribution> {
-        let Some(Examined { version, keys, tree }) = examined else { return Ok(Contribution::Nothing) };
+        let examined = examined.filter(|examined| selection.request.visible.labels.covers(&examined.label));
+        let Some(Examined { version, keys, tree, .. }) = examined else { return Ok(Contribution::Nothing) };
         let container_name = &selection.request.container_name;
         if selection.plan.needs != Needs::Content {
             return Ok(selection.evaluate(&trees::without_content(container_name, version.name())));

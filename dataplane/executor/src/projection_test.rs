@@ -127,7 +127,7 @@ fn a_query_over_a_projection_reads_only_what_has_changed() {
 fn an_entry_that_is_newer_than_the_view_of_a_reader_is_not_used() {
     let mut replica = Replica::new().with_documents(500, order);
     let asked = request("max($D//o/v)", Output::Items);
-    let reader = replica.executor.reader(replica.ready(500), asked.container);
+    let reader = replica.executor.reader(replica.ready(500), asked.container, &asked.visible);
     let view = reader.view().unwrap();
     replica.write(7, Some("<o><v>1000</v></o>"));
     assert_eq!(replica.answer(&asked, 501).result.unwrap(), "1000");

@@ -4,7 +4,9 @@ use crate::parameters::quoted;
 use crate::write_id::digest;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
+use phoenixmldb_proto::admin::GetSignInResponse;
 use phoenixmldb_proto::problem::Problem;
+use phoenixmldb_types::Access;
 use std::sync::LazyLock;
 
 const FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/console_files.rs"));
@@ -38,7 +40,19 @@ fn media_type(name: &str) -> &'static str {
     }
 }
 
-pub(crate) fn serve(path: &str, headers: &HeaderMap) -> Result<Response, Problem> {
+/// [`POLICY`], which also lets the console redeem codes at the identity providers.
+fn policy(access: &Access) -> String {
+    let mut sources = "connect-src 'self'".to_owned();
+    for provider in GetSignInResponse::from(access).providers {
+        let url = provider.token_endpoint.split('?').next().unwrap_or_default();
+        if !url.contains(|c: char| !c.is_ascii_graphic() || ";,'*".contains(c)) {
+            sources = format!("{sources} {url}");
+        }
+    }
+    POLICY.replace("connect-src 'self'", &sources)
+}
+
+pub(crate) fn serve(path: &str, headers: &HeaderMap, access: &Access) -> Result<Response, Problem> {
     let name = match path.strip_prefix("/ui/") {
         None => return Ok(Redirect::temporary("ui/").into_response()),
         Some("") => "index.html",
@@ -47,11 +61,17 @@ pub(crate) fn serve(path: &str, headers: &HeaderMap) -> Result<Response, Problem
     let (_, content) = FILES.iter().find(|(known, _)| *known == name).ok_or_else(|| {
         Problem::invalid(format!("the console has no file {}", quoted(name))).with_status(StatusCode::NOT_FOUND)
     })?;
-    let tag = format!("\"{}\"", *TAG);
-    let policy = if name == PREVIEW { PREVIEW_POLICY } else { POLICY };
-    let head = [(header::ETAG, tag.as_str()), (header::CONTENT_SECURITY_POLICY, policy)];
+    let policy = match name {
+        PREVIEW => PREVIEW_POLICY.to_owned(),
+        "index.html" => policy(access),
+        _ => POLICY.to_owned(),
+    };
+    // The policy changes with the providers.
+    let version = hex::encode(digest([&*TAG, &policy]));
+    let tag = format!("\"{version}\"");
+    let head = [(header::ETAG, tag.as_str()), (header::CONTENT_SECURITY_POLICY, &policy)];
     let cached = headers.get(header::IF_NONE_MATCH).and_then(|tags| tags.to_str().ok());
-    if cached.is_some_and(|tags| tags.contains(TAG.as_str())) {
+    if cached.is_some_and(|tags| tags.contains(&version)) {
         return Ok((StatusCode::NOT_MODIFIED, head, ()).into_response());
     }
     Ok((head, [(header::CONTENT_TYPE, media_type(name))], *content).into_response())

@@ -33,7 +33,7 @@ const UNSUPPORTED: [(&str, &str); 11] = [
 pub(crate) const CONDITIONS: [&str; 3] = ["If-Match", "If-None-Match", "If-Unmodified-Since"];
 
 /// The headers that a write supports only if the OpenAPI document lists them for its operation.
-const OPTIONAL: [&str; 3] = ["If-Match", "If-None-Match", "Phoenixml-Metadata"];
+const OPTIONAL: [&str; 4] = ["If-Match", "If-None-Match", "Phoenixml-Label", "Phoenixml-Metadata"];
 
 /// The elements of a comma-separated header, from all of its lines (RFC 9110, section 5.3).
 pub(crate) fn list(headers: &HeaderMap, name: &str) -> Vec<String> {

@@ -171,7 +171,7 @@ impl HttpApi {
         let path = head.uri.path();
         if is_console(path) {
             return Ok(match head.method {
-                Method::GET | Method::HEAD => console::serve(path, &head.headers)?,
+                Method::GET | Method::HEAD => console::serve(path, &head.headers, &self.catalog.access())?,
                 _ => resources::method_not_allowed(&head.method, &["GET"]),
             });
         }

@@ -4,8 +4,8 @@ use crate::body::RequestBody;
 use crate::context::Context;
 use crate::parameters::{Parameters, decode, quoted};
 use crate::resources::{
-    applications, batch, bulk_update, changes, cluster, containers, deletions, documents, indexes, metadata, patch,
-    queries, query_statistics, rules, sources, structure, transactions, transform,
+    access, applications, batch, bulk_update, changes, cluster, containers, deletions, documents, indexes, metadata,
+    patch, queries, query_statistics, rules, sources, structure, transactions, transform,
 };
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
@@ -80,6 +80,23 @@ const HANDLERS: &[(&str, Handler)] = handlers! {
     "getMetricsHistory" => cluster::metrics_history,
     "getTopology" => cluster::topology,
     "whoAmI" => cluster::who_am_i,
+    "listUsers" => access::list_users,
+    "addUser" => access::add_user,
+    "updateUser" => access::update_user,
+    "deleteUser" => access::delete_user,
+    "listRoles" => access::list_roles,
+    "putRole" => access::put_role,
+    "deleteRole" => access::delete_role,
+    "listKeys" => access::list_keys,
+    "createKey" => access::create_key,
+    "deleteKey" => access::delete_key,
+    "listProviders" => access::list_providers,
+    "putProvider" => access::put_provider,
+    "deleteProvider" => access::delete_provider,
+    "mapGroup" => access::map_group,
+    "unmapGroup" => access::unmap_group,
+    "checkToken" => access::check_token,
+    "getSignIn" => access::sign_in,
     "getOpenApi" => cluster::openapi,
 };
 

@@ -5,6 +5,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, header};
 use futures::{Stream, StreamExt};
 use phoenixmldb_access::{Call, EndpointCall};
+use phoenixmldb_proto::admin::access_service_server::AccessService;
 use phoenixmldb_proto::local::{
     AdminServices, Admission, AdmittedMessages, Answer, Caller, Committed, DataServices, Gate, Messages, Pending,
     Script, answered,
@@ -22,6 +23,7 @@ use tonic::{Extensions, Request, Response, Status};
 /// What the HTTP API is built on.
 pub struct Backend {
     pub data: DataServices,
+    pub access: Arc<dyn AccessService>,
     pub admin: Arc<dyn AdminServices>,
     /// Absent in the simulation, where nobody logs in.
     pub gate: Option<Arc<dyn Gate>>,
@@ -175,7 +177,7 @@ impl Services {
     /// Fails if the cluster does not admit the caller.
     pub(crate) async fn authenticate(&self) -> Result<admin::WhoAmIResponse, Problem> {
         let request = Request::new(admin::WhoAmIRequest {});
-        let call = |request| self.backend.admin.who_am_i(request);
+        let call = |request| self.backend.access.who_am_i(request);
         Ok(self.unary("/phoenixmldb.admin.v1.AccessService/WhoAmI", request, call).await?.into_inner())
     }
 
@@ -297,6 +299,23 @@ calls! { unary, Single:
         transaction_get "TransactionGet" (v1::TransactionGetRequest) -> v1::TransactionGetResponse;
         transaction_put "TransactionPut" (v1::TransactionPutRequest) -> v1::TransactionPutResponse;
         transaction_set_metadata "TransactionSetMetadata" (v1::TransactionSetMetadataRequest) -> v1::TransactionSetMetadataResponse;
+    }
+    access "phoenixmldb.admin.v1.AccessService" {
+        add_user "AddUser" (admin::AddUserRequest) -> admin::AddUserResponse;
+        check_token "CheckToken" (admin::CheckTokenRequest) -> admin::CheckTokenResponse;
+        create_key "CreateKey" (admin::CreateKeyRequest) -> admin::CreateKeyResponse;
+        list_keys "ListKeys" (admin::ListKeysRequest) -> admin::ListKeysResponse;
+        list_providers "ListProviders" (admin::ListProvidersRequest) -> admin::ListProvidersResponse;
+        list_roles "ListRoles" (admin::ListRolesRequest) -> admin::ListRolesResponse;
+        list_users "ListUsers" (admin::ListUsersRequest) -> admin::ListUsersResponse;
+        map_group "MapGroup" (admin::MapGroupRequest) -> admin::MapGroupResponse;
+        remove_key "RemoveKey" (admin::RemoveKeyRequest) -> admin::RemoveKeyResponse;
+        remove_provider "RemoveProvider" (admin::RemoveProviderRequest) -> admin::RemoveProviderResponse;
+        remove_role "RemoveRole" (admin::RemoveRoleRequest) -> admin::RemoveRoleResponse;
+        remove_user "RemoveUser" (admin::RemoveUserRequest) -> admin::RemoveUserResponse;
+        set_provider "SetProvider" (admin::SetProviderRequest) -> admin::SetProviderResponse;
+        set_role "SetRole" (admin::SetRoleRequest) -> admin::SetRoleResponse;
+        set_user "SetUser" (admin::SetUserRequest) -> admin::SetUserResponse;
     }
     admin "phoenixmldb.admin.v1.ClusterService" {
         get_cluster "GetCluster" (admin::GetClusterRequest) -> admin::GetClusterResponse;

@@ -4,7 +4,7 @@ use crate::json::without_nulls;
 use axum::http::HeaderValue;
 use axum::response::Response;
 use phoenixmldb_proto::v1::{
-    CommitTransactionResponse, Consistency, DocumentInfo, QueryHint, QuerySummary, ReadInfo, ShardStats,
+    Author, CommitTransactionResponse, Consistency, DocumentInfo, QueryHint, QuerySummary, ReadInfo, ShardStats,
 };
 use phoenixmldb_proto::violations::with_list;
 use serde::Serialize;
@@ -12,6 +12,10 @@ use serde_json::{Value, json};
 
 pub(crate) fn non_empty(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
+}
+
+pub(crate) fn author(author: &Author) -> Value {
+    without_nulls(json!({ "id": author.id, "name": non_empty(&author.name) }))
 }
 
 /// `container` and `name` are omitted if they are empty.
@@ -27,6 +31,8 @@ pub(crate) fn document(info: &DocumentInfo) -> Value {
         "mediaType": non_empty(&info.media_type),
         "contentHash": format!("{:016x}", info.content_hash),
         "shard": info.shard,
+        "label": non_empty(info.label()),
+        "author": info.author.as_ref().map(author),
     }));
     with_list(view, "warnings", &info.warnings)
 }

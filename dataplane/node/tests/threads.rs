@@ -158,7 +158,7 @@ async fn commit(replicas: &Arc<Replicas>, timestamps: &Timestamps, txn: TxnId, c
         epoch: Epoch(1),
         commit_ts: Timestamp::ZERO,
         deadline: Timestamp::MAX,
-        intents: vec![Intent { container, name, change: Change::Delete }],
+        intents: vec![Intent { container, name, change: Change::Delete, actor: Default::default() }],
         reads,
         stamp: None,
     };
@@ -178,7 +178,7 @@ async fn reading_a_whole_container_does_not_block_other_tasks() {
     // Runs on a worker thread: the test function itself has a thread of its own.
     let worker = tokio::spawn(async move {
         let blocking_scans = || kv.blocking_scans.load(Ordering::SeqCst);
-        replicas.count(SHARD, CONTAINER).await.unwrap();
+        replicas.count(SHARD, CONTAINER, &phoenixmldb_types::Visibility::ALL).await.unwrap();
         assert_eq!(blocking_scans(), 0, "counting");
         let txn = TxnId { anchor: SHARD, start_ts: timestamps.next().await.unwrap() };
         // The check scans the container only if something has committed since the transaction began.

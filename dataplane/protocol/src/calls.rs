@@ -9,7 +9,7 @@ use crate::transport::{
 };
 use phoenixmldb_shard::txn::TxnStatus;
 use phoenixmldb_store::statistics::ContainerStatistics;
-use phoenixmldb_types::{ContainerId, Digest, IndexKey, ShardId, Timestamp, TxnId};
+use phoenixmldb_types::{ContainerId, Digest, IndexKey, ShardId, Timestamp, TxnId, Visibility};
 
 /// A request that knows the type of its response.
 pub trait Call: Into<Request> {
@@ -84,6 +84,7 @@ calls! {
 #[derive(Clone, Debug)]
 pub struct CountDocuments {
     pub container: ContainerId,
+    pub visible: Visibility,
     /// The container is deleted, and the shard retains it.
     pub is_deleted: bool,
 }

@@ -3,7 +3,7 @@
 use crate::error::CoordinatorError;
 use crate::transport::{BlocksRequest, Read};
 use async_trait::async_trait;
-use phoenixmldb_types::{ClusterMap, ShardId};
+use phoenixmldb_types::{ClusterMap, ShardId, Visibility};
 use phoenixmldb_xdm::Sequence;
 use phoenixmldb_xquery::distribute::FragmentPlan;
 use std::sync::Arc;
@@ -21,6 +21,7 @@ pub trait ClusterAccess: Send + Sync {
     fn joined_documents(
         &self,
         container: &str,
+        visible: &Visibility,
         shard: Option<ShardId>,
         read: Read,
         deadline: Instant,

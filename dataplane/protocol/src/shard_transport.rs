@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use phoenixmldb_shard::txn::ReadSet;
 use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::{ContainerId, DocumentName, MapNode, NodeName, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerId, DocumentName, MapNode, NodeName, ShardId, Timestamp, Visibility};
 use phoenixmldb_xdm::Tree;
 use std::sync::Arc;
 use std::time::Duration;
@@ -88,7 +88,7 @@ pub trait ShardTransport: Prober + Send + 'static {
         &self,
         node: &MapNode,
         shard: ShardId,
-        container: ContainerId,
+        container: (ContainerId, &Visibility),
         names: Option<&[DocumentName]>,
         read: Read,
         limit: Duration,

@@ -11,7 +11,9 @@ use phoenixmldb_store::EncodedDocument;
 pub use phoenixmldb_store::commit_order::Position;
 use phoenixmldb_store::outline::WantedNames;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{ContainerId, DocumentName, NodeName, ShardId, Timestamp, TxnHandle, TxnId};
+use phoenixmldb_types::{
+    Author, ContainerId, DocumentName, Label, NodeName, ShardId, Timestamp, TxnHandle, TxnId, Visibility,
+};
 use phoenixmldb_xdm::atomic::{Atomic, Moment};
 use phoenixmldb_xdm::{QName, Tree};
 use phoenixmldb_xquery::distribute::SortKeys;
@@ -65,6 +67,7 @@ impl Read {
 pub struct ReadRequest<'a> {
     /// The document's container, or the directory of that container.
     pub container: ContainerId,
+    pub visible: &'a Visibility,
     pub name: &'a DocumentName,
     pub read: Read,
     pub content: ContentWanted,
@@ -75,6 +78,7 @@ pub struct ReadRequest<'a> {
 pub struct BatchReadRequest {
     /// The container of the documents, or the directory of that container.
     pub container: ContainerId,
+    pub visible: Visibility,
     pub names: Vec<DocumentName>,
     /// Names a timestamp, so that all shards read the same snapshot.
     pub read: Read,
@@ -140,6 +144,7 @@ pub struct BlocksRequest {
 #[derive(Clone, Copy, Debug)]
 pub struct PageRequest<'a> {
     pub container: ContainerId,
+    pub visible: &'a Visibility,
     /// What the names begin with.
     pub prefix: &'a str,
     /// If not empty, the shard may omit all but the first document of each folder.
@@ -178,6 +183,7 @@ pub enum Output {
 #[derive(Clone, Debug)]
 pub struct FragmentRequest {
     pub container: ContainerId,
+    pub visible: Visibility,
     /// For the URIs of documents.
     pub container_name: String,
     /// If not empty, the fragment sees only the names with this prefix.
@@ -200,6 +206,8 @@ pub struct FragmentRequest {
     pub output: Output,
     /// The containers whose documents it gets in the variables `joined1`, `joined2` and so on.
     pub joined: Vec<String>,
+    /// What the caller may see of each of them.
+    pub joined_visible: Vec<Visibility>,
     /// Each shard joins only with its own documents of those containers.
     pub is_join_local: bool,
     pub variables: Vec<(QName, Vec<Atomic>)>,
@@ -344,6 +352,9 @@ pub struct Stored {
     pub placed_by: Option<u64>,
     /// Present exactly for a binary document.
     pub media_type: Option<phoenixmldb_types::MediaType>,
+    /// In the response to a write that keeps the label, it is not known.
+    pub label: Label,
+    pub author: Option<Author>,
 }
 
 impl Stored {
@@ -359,6 +370,8 @@ impl Stored {
             content_hash: content.content_hash,
             placed_by: content.placement.map(|placement| placement.hash),
             media_type: content.media_type.clone(),
+            label: content.label_after(None),
+            author: None,
         }
     }
 }
@@ -376,10 +389,16 @@ pub struct ShardPage {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Version {
     Put(Stored),
-    Delete { name: DocumentName, at: Timestamp, is_expiry: bool },
+    Delete { name: DocumentName, at: Timestamp, is_expiry: bool, label: Label, author: Option<Author> },
 }
 
 impl Version {
+    /// A deletion without a label or an author.
+    #[must_use]
+    pub const fn deletion(name: DocumentName, at: Timestamp) -> Self {
+        Self::Delete { name, at, is_expiry: false, label: Label::NONE, author: None }
+    }
+
     #[must_use]
     pub const fn name(&self) -> &DocumentName {
         match self {
@@ -412,6 +431,7 @@ impl Version {
 #[derive(Clone, Debug)]
 pub struct ShardChangesRequest {
     pub container: ContainerId,
+    pub visible: Visibility,
     pub prefix: String,
     pub after: Position,
     /// The replica also stops at its resolved timestamp.
@@ -432,6 +452,7 @@ pub struct ShardChanges {
 #[derive(Clone, Debug)]
 pub struct ShardVersionsRequest {
     pub container: ContainerId,
+    pub visible: Visibility,
     pub scope: VersionScope,
     pub at: Timestamp,
     /// Any replica may answer whose resolved timestamp has reached `at`.

@@ -6,7 +6,7 @@ use crate::transport::Stored;
 use crate::uris::document_uri;
 use phoenixmldb_store::DecodeError;
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::{DocumentName, Metadata, Timestamp};
+use phoenixmldb_types::{DocumentName, Timestamp};
 use phoenixmldb_xdm::{EventSink, Facts, Str, Tree, TreeBuilder};
 use std::sync::Arc;
 
@@ -41,7 +41,7 @@ pub fn unreadable(error: impl std::fmt::Display) -> CoordinatorError {
 pub fn builder(container: &str, stored: &Stored, content: &EncodedDocument) -> Result<TreeBuilder, DecodeError> {
     // A document that an open transaction has written has no times yet.
     let time = |at: Timestamp| (at != Timestamp::ZERO).then(|| utc(at.ms()));
-    let metadata = content.metadata.iter().flat_map(Metadata::shown);
+    let metadata = content.labeled_metadata().shown().into_iter();
     let facts = Facts {
         container: Str::from(container),
         name: Str::from(stored.name.as_str()),
@@ -51,6 +51,7 @@ pub fn builder(container: &str, stored: &Stored, content: &EncodedDocument) -> R
         version: Some(stored.version.0).filter(|version| *version != 0),
         bytes: stored.bytes,
         nodes: stored.nodes,
+        author: stored.author.as_ref().map(|author| Str::from(author.id())),
         metadata: metadata.map(|(key, value)| (Str::from(key.as_str()), Str::from(value.as_str()))).collect(),
     };
     let uri = Str::from(document_uri(container, stored.name.as_str()));

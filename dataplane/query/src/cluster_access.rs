@@ -6,7 +6,7 @@ use crate::resolver::uris::ClusterResolver;
 use phoenixmldb_protocol::cluster_access::ClusterAccess;
 use phoenixmldb_protocol::error::engine_error;
 use phoenixmldb_protocol::transport::{BlocksRequest, Read};
-use phoenixmldb_types::{ClusterMap, ShardId};
+use phoenixmldb_types::{ClusterMap, ShardId, Visibility};
 use phoenixmldb_xdm::Sequence;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xquery::Resolver;
@@ -27,11 +27,15 @@ impl ClusterAccess for QueryCoordinator {
     fn joined_documents(
         &self,
         container: &str,
+        visible: &Visibility,
         only_shard: Option<ShardId>,
         read: Read,
         deadline: Instant,
     ) -> Fetched<Sequence> {
-        let resolver = ClusterResolver::new(self.clone(), ReadScope { only_shard, ..ReadScope::new(read, deadline) });
+        let resolver = ClusterResolver::new(
+            self.with(self.seeing(visible.clone())),
+            ReadScope { only_shard, ..ReadScope::new(read, deadline) },
+        );
         let documents = resolver.collection(Some(container));
         documents.map_err(|error| resolver.reader().failure().unwrap_or_else(|| engine_error(&error, "")))
     }

@@ -11,6 +11,7 @@ use phoenixmldb_protocol::items::Style;
 use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStream, Output, Read};
 use phoenixmldb_structure::limits::READABLE_PATHS_MAX;
 use phoenixmldb_structure::{Description, Structure};
+use phoenixmldb_types::Visibility;
 use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
 use phoenixmldb_types::{ContainerName, Feature, MapContainer, Namespaces, ShardId, SubtreePath, Timestamp, boxed};
 use phoenixmldb_xdm::atomic::Moment;
@@ -65,9 +66,16 @@ fn in_view(structure: Structure, view: DescribeView, namespaces: &Namespaces, st
 }
 
 /// The request for the structure of the documents whose names begin with `prefix`.
-pub(crate) fn whole_container(container: &MapContainer, prefix: &str, read: Read) -> FragmentRequest {
+pub(crate) fn whole_container(
+    container: &MapContainer,
+    visible: Visibility,
+    prefix: &str,
+    read: Read,
+) -> FragmentRequest {
     FragmentRequest {
         container: container.id,
+        visible,
+        joined_visible: Vec::new(),
         container_name: container.name.to_string(),
         folder: prefix.to_owned(),
         hidden: Arc::default(),
@@ -159,7 +167,10 @@ impl QueryCoordinator {
         self.check_snapshot(container, read, None)?;
         let variable = (!path.0.is_empty()).then(|| (QName::local("path"), vec![Atomic::string(path.to_string())]));
         let variables = Vec::from_iter(variable);
-        let request = Arc::new(FragmentRequest { variables, ..whole_container(container, prefix, read) });
+        let request = Arc::new(FragmentRequest {
+            variables,
+            ..whole_container(container, self.visibility(container), prefix, read)
+        });
         let started = self.start_fragments(&self.router().shards_of(container.id)?, &request, deadline).await;
         let started: Result<Vec<_>, _> =
             started.into_iter().map(|(shard, parts)| parts.map(|it| (shard, it))).collect();

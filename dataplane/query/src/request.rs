@@ -93,6 +93,8 @@ pub struct Summary {
     pub truncated: bool,
     pub elapsed_us: u64,
     pub shards: Vec<(ShardId, FragmentSummary)>,
+    /// The caller lacks a label of a container that was read.
+    pub is_restricted: bool,
     /// The operator tree with actual rows and times, if the request asks for it.
     pub plan: String,
 }
@@ -104,4 +106,15 @@ pub enum ResultPart {
     Items(ItemBatch),
     /// The last piece. Without it the result is not complete.
     Summary(Summary),
+}
+
+impl Summary {
+    /// Leaves out what depends on hidden documents: which shards an index has named, and how they have found theirs.
+    #[must_use]
+    pub fn for_caller(self) -> Self {
+        if !self.is_restricted {
+            return self;
+        }
+        Self { shards_queried: self.shards_total, restricted_by: "", spread_read: None, shards: Vec::new(), ..self }
+    }
 }

@@ -141,7 +141,7 @@ impl ShardTransport for Shards {
         &self,
         _: &MapNode,
         shard: ShardId,
-        _: ContainerId,
+        _: (ContainerId, &phoenixmldb_types::Visibility),
         _: Option<&[DocumentName]>,
         _: Read,
         _: Duration,
@@ -154,6 +154,8 @@ impl ShardTransport for Shards {
         let documents = futures::stream::iter(0..count).map(move |number| {
             script.scanned.fetch_add(1, Ordering::Relaxed);
             let stored = Stored {
+                label: Default::default(),
+                author: None,
                 name: DocumentName::parse(&format!("{shard}-{number}.xml")).unwrap(),
                 version: Timestamp(2),
                 created: Timestamp(1),
@@ -209,7 +211,7 @@ impl Shards {
                 None => FragmentPart { summary: Some(summary.clone()), ..FragmentPart::default() },
             };
             return Ok(self
-                .scan(&node, shard, request.container, None, request.read, limit)
+                .scan(&node, shard, (request.container, &request.visible), None, request.read, limit)
                 .await?
                 .map_ok(part)
                 .boxed());
@@ -287,6 +289,7 @@ fn map() -> ClusterMap {
             name_vacated_at: None,
             name_held_during: None,
             has_scalar_keys: false,
+            labels: Default::default(),
             retention: Default::default(),
             rules: Default::default(),
         }],

@@ -26,8 +26,13 @@ pub(crate) fn handler(services: LocalServices, node: &DataNode, metrics_history:
         bodies_bytes_max: usize::try_from(request_bodies_bytes_max()).unwrap_or(usize::MAX),
         create_file: Arc::new(move || Ok(Box::new(Spooled(space.create_file().map_err(io::Error::other)?)))),
     };
-    let backend =
-        Backend { data: node.local_services(), admin: services.admin, gate: Some(services.gate), metrics_history };
+    let backend = Backend {
+        data: node.local_services(),
+        access: services.admin.access(),
+        admin: services.admin,
+        gate: Some(services.gate),
+        metrics_history,
+    };
     let api = Arc::new(HttpApi::new(backend, services.map, resources));
     HttpServices { grpc: api.grpc_services(), handler: Arc::new(move |request| api.clone().handle(request)) }
 }

@@ -3,6 +3,7 @@
 //! The leader has checked the command before it proposed it, but against an older state, so everything is checked again
 //! here. Nothing may depend on a clock, on randomness or on the order of a hash map.
 
+use crate::actor;
 use crate::change::{Change, Dates, Precondition, SessionStamp, WriteOp};
 use crate::command::ShardCommand;
 use crate::containers::{self, is_deleted};
@@ -22,7 +23,7 @@ use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::mvcc::{self, Record, VersionInfo};
 use phoenixmldb_store::{Cf, EncodedDocument, KvError};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ContainerId, Epoch, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerId, Epoch, Labels, ShardId, Timestamp};
 use std::collections::BTreeSet;
 
 /// Applies a command to the state below `overlay`.
@@ -213,6 +214,13 @@ fn check(
             return Ok(Err(Refusal::WriteTooOld(op.name.clone())));
         }
         let newest = newest.and_then(Record::into_put);
+        // Before the precondition, whose refusal would reveal the version.
+        let label = newest.as_ref().map(|info| &info.label);
+        if let Some(refusal) = actor::check((write.container, &op.name), &op.change, &op.actor, label)
+            && !matches!(op.precondition, Precondition::Restored(_))
+        {
+            return Ok(Err(refusal));
+        }
         // Only a transaction may change the shard of a document, because it changes the name directory at the same
         // time. Nobody reads a container during its restore.
         if let Change::Put(EncodedDocument { placement: Some(placement), .. }) = &op.change
@@ -249,17 +257,20 @@ fn check_precondition(op: &WriteOp, present: Option<Timestamp>) -> Option<Refusa
 }
 
 /// Writes a version with the dates of a backup. In the result, `existed` means that it was skipped.
-fn restore(overlay: &mut Overlay<'_>, document: &[u8], change: &Change, dates: Dates) -> Result<Written, KvError> {
+fn restore(overlay: &mut Overlay<'_>, document: &[u8], op: &WriteOp, dates: Dates) -> Result<Written, KvError> {
+    let WriteOp { change, actor, .. } = op;
     let newest = mvcc::record_at(overlay, document, Timestamp::MAX)?;
     if newest.as_ref().is_some_and(|record| record.commit_ts() >= dates.version) {
         return Ok(Written { existed: true, created_ts: dates.created });
     }
-    let tombstone =
-        Record::Delete { writer: Timestamp::ZERO, commit_ts: dates.version, is_expiry: *change == Change::Expire };
+    // The actor of a restored deletion has only the label that it had in the backup.
+    let given = if let Labels::Only(labels) = &actor.labels { labels.first() } else { None };
+    let label = given.or(newest.as_ref().map(Record::label)).cloned().unwrap_or_default();
+    let tombstone = actor::tombstone(change, actor, label, Timestamp::ZERO, dates.version);
     match (change, newest.and_then(Record::into_put)) {
         (Change::Put(content), before) => {
             let staged = mvcc::stage(overlay, document, content, dates.version)?;
-            let staged = VersionInfo { created_ts: dates.created, ..staged };
+            let staged = VersionInfo { created_ts: dates.created, author: actor.author.clone(), ..staged };
             mvcc::publish(overlay, document, staged, before.as_ref(), dates.version)?;
         }
         (Change::Delete | Change::Expire, Some(before)) => mvcc::delete(overlay, document, &before, &tombstone)?,
@@ -286,7 +297,7 @@ fn execute(
             written.insert(&op.name);
             // A count that is cached for a timestamp would miss versions that arrive below it.
             mvcc::start_tallies(overlay, shard)?;
-            changes.push(restore(overlay, &document, &op.change, dates)?);
+            changes.push(restore(overlay, &document, op, dates)?);
             continue;
         }
         let before = match written.insert(&op.name) {
@@ -296,13 +307,14 @@ fn execute(
         };
         let created_ts = match &op.change {
             Change::Put(content) => {
-                mvcc::put_after(overlay, &document, content, before.as_ref(), write.commit_ts)?.created_ts
+                let author = op.actor.author.clone();
+                mvcc::put_after(overlay, &document, content, before.as_ref(), author, write.commit_ts)?.created_ts
             }
             // Deleting a document that does not exist writes nothing.
             Change::Delete | Change::Expire => {
                 if let Some(before) = &before {
-                    let is_expiry = op.change == Change::Expire;
-                    let tombstone = Record::Delete { writer: Timestamp::ZERO, commit_ts: write.commit_ts, is_expiry };
+                    let label = before.label.clone();
+                    let tombstone = actor::tombstone(&op.change, &op.actor, label, Timestamp::ZERO, write.commit_ts);
                     mvcc::delete(overlay, &document, before, &tombstone)?;
                 }
                 before.as_ref().map_or(Timestamp::ZERO, |before| before.created_ts)

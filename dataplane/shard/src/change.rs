@@ -2,8 +2,9 @@
 
 use crate::encoding::read_name;
 use phoenixmldb_store::codec::{Reader, Writer};
+use phoenixmldb_store::mvcc::parse_label;
 use phoenixmldb_store::{EncodedDocument, KvError};
-use phoenixmldb_types::{DocumentName, SessionId, Timestamp};
+use phoenixmldb_types::{Actor, Author, DocumentName, Label, Labels, SessionId, Timestamp};
 
 /// What has to hold before a write, or the write is refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -43,6 +44,7 @@ pub struct WriteOp {
     pub name: DocumentName,
     pub precondition: Precondition,
     pub change: Change,
+    pub actor: Actor,
 }
 
 /// Identifies a client's write, so that a repetition of it is not applied again. See [`crate::session`].
@@ -118,8 +120,8 @@ impl Change {
         }
     }
 
-    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
-        match reader.u8()? {
+    pub(crate) fn read(kind: u8, reader: &mut Reader<'_>) -> Result<Self, KvError> {
+        match kind {
             0 => Ok(Self::Delete),
             2 => Ok(Self::Expire),
             _ => EncodedDocument::from_bytes(reader.bytes()?).map(Self::Put),
@@ -127,8 +129,48 @@ impl Change {
     }
 }
 
+/// Stands where the kind of a change would. The actor follows, and holds for the later changes of the list too.
+const NEW_ACTOR: u8 = 3;
+
+/// Writes and reads the changes of one list. An actor is recorded only where it differs from the one before.
+#[derive(Default)]
+pub(crate) struct ChangeCodec(Actor);
+
+impl ChangeCodec {
+    pub(crate) fn write(&mut self, mut writer: Writer, change: &Change, actor: &Actor) -> Writer {
+        if *actor != self.0 {
+            self.0 = actor.clone();
+            writer = writer.u8(NEW_ACTOR).bytes(actor.author.as_ref().map_or("", Author::as_stored).as_bytes());
+            writer = match &actor.labels {
+                Labels::Unlabeled => writer.u8(0),
+                Labels::All => writer.u8(1),
+                Labels::Only(labels) => {
+                    let add = |writer: Writer, label: &Label| writer.bytes(label.as_str().as_bytes());
+                    labels.iter().fold(writer.u8(2).varint(labels.len() as u64), add)
+                }
+            };
+        }
+        change.write(writer)
+    }
+
+    pub(crate) fn read(&mut self, reader: &mut Reader<'_>) -> Result<(Change, Actor), KvError> {
+        let mut kind = reader.u8()?;
+        if kind == NEW_ACTOR {
+            let author = Author::from_stored(reader.text()?);
+            let labels = match reader.u8()? {
+                0 => Labels::Unlabeled,
+                1 => Labels::All,
+                _ => (0..reader.length()?).map(|_| parse_label(reader.text()?)).collect::<Result<_, _>>()?,
+            };
+            self.0 = Actor { author, labels };
+            kind = reader.u8()?;
+        }
+        Ok((Change::read(kind, reader)?, self.0.clone()))
+    }
+}
+
 impl WriteOp {
-    pub(crate) fn write(&self, writer: Writer) -> Writer {
+    pub(crate) fn write(&self, writer: Writer, codec: &mut ChangeCodec) -> Writer {
         let writer = writer.bytes(self.name.as_str().as_bytes());
         let writer = match self.precondition {
             Precondition::Any => writer.u8(0),
@@ -138,10 +180,10 @@ impl WriteOp {
             Precondition::Restored(Dates { version, created }) => writer.u8(4).u64(version.0).u64(created.0),
             Precondition::Unwritten(read_ts) => writer.u8(5).u64(read_ts.0),
         };
-        self.change.write(writer)
+        codec.write(writer, &self.change, &self.actor)
     }
 
-    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
+    pub(crate) fn read(reader: &mut Reader<'_>, codec: &mut ChangeCodec) -> Result<Self, KvError> {
         let name = read_name(reader)?;
         let precondition = match reader.u8()? {
             0 => Precondition::Any,
@@ -152,6 +194,7 @@ impl WriteOp {
             5 => Precondition::Unwritten(Timestamp(reader.u64()?)),
             kind => return Err(KvError::damaged("command", format!("unknown precondition {kind}"))),
         };
-        Ok(Self { name, precondition, change: Change::read(reader)? })
+        let (change, actor) = codec.read(reader)?;
+        Ok(Self { name, precondition, change, actor })
     }
 }

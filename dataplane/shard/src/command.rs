@@ -3,7 +3,7 @@
 //! A command carries what to write and not the user's request: the coordinator has parsed and encoded the documents.
 //! The encoding is written out by hand and begins with its version, so that later releases can read old logs.
 
-use crate::change::{SessionStamp, WriteOp};
+use crate::change::{ChangeCodec, SessionStamp, WriteOp};
 use crate::columns::ColumnCommand;
 use crate::containers::ContainerList;
 use crate::encoding::{ENCODING, read_document, read_list, write_document, write_documents};
@@ -131,7 +131,8 @@ impl ShardCommand {
                     None => writer.u8(0),
                     Some(stamp) => stamp.write(writer.u8(1)),
                 };
-                let writer = ops.iter().fold(writer.varint(ops.len() as u64), |writer, op| op.write(writer));
+                let codec = &mut ChangeCodec::default();
+                let writer = ops.iter().fold(writer.varint(ops.len() as u64), |writer, op| op.write(writer, codec));
                 SessionStamp::write_fingerprint(*session, writer).finish()
             }
             Self::AdvanceResolved { ts } => writer.u8(2).u64(ts.0).finish(),
@@ -190,7 +191,8 @@ impl ShardCommand {
                     0 => None,
                     _ => Some(SessionStamp::read(&mut reader)?),
                 };
-                let ops = read_list(&mut reader, WriteOp::read)?;
+                let codec = &mut ChangeCodec::default();
+                let ops = read_list(&mut reader, |reader| WriteOp::read(reader, codec))?;
                 let session = session.map(|stamp| stamp.read_fingerprint(&mut reader)).transpose()?;
                 Self::Write { epoch, container, commit_ts, session, ops }
             }

@@ -194,6 +194,7 @@ pub(crate) fn retain(
     present.extend(with_columns.into_iter().flatten());
     for container in present {
         if is_dropped(overlay, shard, container)? {
+            phoenixmldb_store::label_tallies::remove(overlay, shard, container)?;
             if tally::are_kept(overlay, shard)? {
                 tally::put(overlay, shard, container, Tally::default());
             }

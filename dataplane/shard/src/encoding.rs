@@ -39,7 +39,7 @@ pub(crate) fn write_shards(writer: Writer, shards: &[ShardId]) -> Writer {
 /// Reads the number of items, then the items.
 pub(crate) fn read_list<T>(
     reader: &mut Reader<'_>,
-    item: impl Fn(&mut Reader<'_>) -> Result<T, KvError>,
+    mut item: impl FnMut(&mut Reader<'_>) -> Result<T, KvError>,
 ) -> Result<Vec<T>, KvError> {
     let count = reader.length()?;
     (0..count).map(|_| item(reader)).collect()

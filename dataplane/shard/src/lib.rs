@@ -40,6 +40,7 @@
 //! that the state is damaged, and the replica has to stop.
 #![allow(missing_docs)] // Only crates of this workspace import this one: a comment that repeats a name helps nobody.
 
+mod actor;
 pub mod age;
 pub mod apply;
 pub mod change;

@@ -7,7 +7,8 @@ use crate::encoding::{
 use crate::txn::status::TxnStatus;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
-use phoenixmldb_types::{ContainerId, DocumentName, Epoch, ShardId, Timestamp, TxnId};
+use phoenixmldb_store::mvcc::parse_label;
+use phoenixmldb_types::{ContainerId, DocumentName, Epoch, Label, ShardId, Timestamp, TxnId};
 
 /// The result of one change.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -124,6 +125,14 @@ pub enum Refusal {
     SchemaChanged(ContainerId),
     /// The answer to this write id is kept by the shard of another hash, which anchors all attempts.
     Delegated(Delegation),
+    /// The writer lacks the label of the document, or the one that the change would give it.
+    Label {
+        container: ContainerId,
+        name: DocumentName,
+        label: Label,
+        /// There is a document of that name.
+        exists: bool,
+    },
 }
 
 impl Refusal {
@@ -149,6 +158,7 @@ impl Refusal {
             | Self::Ended
             | Self::Expired
             | Self::Delegated(_)
+            | Self::Label { .. }
             | Self::GivenUp { .. } => false,
         }
     }
@@ -211,6 +221,10 @@ impl Outcome {
             Self::Refused(Refusal::Reused) => writer.u8(23).finish(),
             Self::Refused(Refusal::Sealed(epoch)) => writer.u8(25).u64(epoch.0).finish(),
             Self::Refused(Refusal::Delegated(delegation)) => delegation.write(writer.u8(28)).finish(),
+            Self::Refused(Refusal::Label { container, name, label, exists }) => {
+                let writer = write_document(writer.u8(29), *container, name);
+                writer.bytes(label.as_str().as_bytes()).u8(u8::from(*exists)).finish()
+            }
             Self::Refused(Refusal::Closed) => writer.u8(26).finish(),
             Self::Refused(Refusal::SchemaChanged(container)) => writer.u8(27).u64(container.0).finish(),
             Self::Committed(committed) => {
@@ -272,6 +286,10 @@ impl Outcome {
             26 => Self::Refused(Refusal::Closed),
             27 => Self::Refused(Refusal::SchemaChanged(ContainerId(reader.u64()?))),
             28 => Self::Refused(Refusal::Delegated(Delegation::read(&mut reader)?)),
+            29 => {
+                let ((container, name), label) = (read_document(&mut reader)?, parse_label(reader.text()?)?);
+                Self::Refused(Refusal::Label { container, name, label, exists: reader.u8()? != 0 })
+            }
             30 => Self::Prepared,
             31 => Self::Transaction(TxnStatus::Absent),
             32 => {

@@ -121,8 +121,12 @@ mod tests {
         names: &[&str],
         change: &Change,
     ) -> Outcome {
-        let op =
-            |name: &&str| WriteOp { name: DocumentName::parse(name).unwrap(), precondition, change: change.clone() };
+        let op = |name: &&str| WriteOp {
+            name: DocumentName::parse(name).unwrap(),
+            precondition,
+            change: change.clone(),
+            actor: Default::default(),
+        };
         let (container, ops) = (CONTAINER.value_directories(), names.iter().map(op).collect());
         let command = ShardCommand::Write { epoch: Epoch(1), container, commit_ts: Timestamp(at), session: None, ops };
         apply(overlay, SHARD, &command).unwrap()

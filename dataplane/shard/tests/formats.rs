@@ -43,7 +43,7 @@ fn put() -> Change {
 }
 
 fn intents() -> Vec<Intent> {
-    let intent = |change| Intent { container: ContainerId(7), name: name(), change };
+    let intent = |change| Intent { container: ContainerId(7), name: name(), change, actor: Default::default() };
     vec![intent(put()), intent(Change::Delete)]
 }
 
@@ -56,7 +56,7 @@ fn check(command: &ShardCommand, expected: &str) {
 
 #[test]
 fn commands_keep_their_bytes() {
-    let op = |precondition, change| WriteOp { name: name(), precondition, change };
+    let op = |precondition, change| WriteOp { name: name(), precondition, change, actor: Default::default() };
     let ops = vec![
         op(Precondition::Any, put()),
         op(Precondition::Absent, Change::Delete),
@@ -352,8 +352,7 @@ fn steps_of_a_split_keep_their_bytes() {
     step(SplitCommand::Record { epoch, progress }, &format!("02 {TWO} {TWO} {TWO} 01 09 {TWO}"));
     step(SplitCommand::Seal { epoch }, &format!("03 {TWO}"));
     step(SplitCommand::Abandon, "05");
-    let deletion =
-        Box::new(CopiedVersion::bare(Record::Delete { writer: Timestamp::ZERO, commit_ts: at, is_expiry: false }));
+    let deletion = Box::new(CopiedVersion::bare(Record::deletion(Timestamp::ZERO, at, false)));
     let inheritance = Inheritance { resolved: at, safe_point: at, last_commit: at, record_watermark: at };
     for (item, expected) in [
         (Item::Pair { cf: Cf::Block, key: vec![1], value: Some(vec![2]) }, "01 02 01 01 01 02".to_owned()),

@@ -40,7 +40,7 @@ fn txn(start_ts: u64) -> TxnId {
 }
 
 fn put(document: u8) -> Intent {
-    Intent { container: CONTAINER, name: name(document), change: content(document) }
+    Intent { container: CONTAINER, name: name(document), change: content(document), actor: Default::default() }
 }
 
 fn prepare(txn: TxnId, intents: Vec<Intent>) -> TxnCommand {
@@ -64,7 +64,18 @@ fn write(commit_ts: u64, ops: Vec<WriteOp>) -> ShardCommand {
 /// A shard with a version of `d1` at 50, and a transaction that began at 60 and has prepared a change of `d1`.
 fn prepared() -> MemoryKv {
     let kv = MemoryKv::default();
-    run(&kv, &write(50, vec![WriteOp { name: name(1), precondition: Precondition::Any, change: content(0) }]));
+    run(
+        &kv,
+        &write(
+            50,
+            vec![WriteOp {
+                name: name(1),
+                precondition: Precondition::Any,
+                change: content(0),
+                actor: Default::default(),
+            }],
+        ),
+    );
     assert_eq!(run(&kv, &ShardCommand::Transaction(prepare(txn(60), vec![put(1)]))), Outcome::Prepared);
     kv
 }
@@ -121,7 +132,18 @@ fn a_start_that_is_not_from_the_oracle_is_refused() {
     // The start is after the commit.
     let late = commit_here(txn(80), 50, vec![put(2), put(3)]);
     assert!(objection(&kv, &late).unwrap().contains("began at"));
-    run(&kv, &write(90, vec![WriteOp { name: name(4), precondition: Precondition::Any, change: content(4) }]));
+    run(
+        &kv,
+        &write(
+            90,
+            vec![WriteOp {
+                name: name(4),
+                precondition: Precondition::Any,
+                change: content(4),
+                actor: Default::default(),
+            }],
+        ),
+    );
     let refused = run(&kv, &ShardCommand::Transaction(commit_here(txn(95), 90, vec![put(2), put(4)])));
     assert_eq!(refused, Outcome::Refused(Refusal::WriteTooOld(name(4))));
     // The start is the version that the transaction changes.
@@ -153,7 +175,12 @@ fn transaction() -> impl Strategy<Value = TxnId> {
 
 fn intents() -> impl Strategy<Value = Vec<Intent>> {
     let intent = (container(), 0u8..3, change());
-    let intent = intent.prop_map(|(container, document, change)| Intent { container, name: name(document), change });
+    let intent = intent.prop_map(|(container, document, change)| Intent {
+        container,
+        name: name(document),
+        change,
+        actor: Default::default(),
+    });
     prop::collection::vec(intent, 0..4)
 }
 
@@ -197,7 +224,12 @@ fn step() -> impl Strategy<Value = TxnCommand> {
 fn command() -> impl Strategy<Value = ShardCommand> {
     let ops = prop::collection::vec((0u8..3, change()), 0..3);
     let write = (container(), timestamp(), stamp(), ops).prop_map(|(container, commit_ts, session, ops)| {
-        let op = |(document, change)| WriteOp { name: name(document), precondition: Precondition::Any, change };
+        let op = |(document, change)| WriteOp {
+            name: name(document),
+            precondition: Precondition::Any,
+            change,
+            actor: Default::default(),
+        };
         let ops = ops.into_iter().map(op).collect();
         ShardCommand::Write { epoch: Epoch(1), container, commit_ts, session, ops }
     });

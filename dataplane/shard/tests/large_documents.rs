@@ -68,14 +68,19 @@ impl Shard {
     }
 
     fn write(&mut self, change: Change) -> Outcome {
-        let (commit_ts, ops) = (self.tick(), vec![WriteOp { name: name(), precondition: Precondition::Any, change }]);
+        let (commit_ts, ops) = (
+            self.tick(),
+            vec![WriteOp { name: name(), precondition: Precondition::Any, change, actor: Default::default() }],
+        );
         self.run(&ShardCommand::Write { epoch: Epoch(1), container: CONTAINER, commit_ts, session: None, ops })
     }
 
     fn prepare(&mut self, change: Change) -> TxnId {
         let txn = TxnId { anchor: ShardId(1), start_ts: self.tick() };
-        let (intents, participants) =
-            (vec![Intent { container: CONTAINER, name: name(), change }], vec![ShardId(1), SHARD]);
+        let (intents, participants) = (
+            vec![Intent { container: CONTAINER, name: name(), change, actor: Default::default() }],
+            vec![ShardId(1), SHARD],
+        );
         let step = TxnCommand::Prepare {
             txn,
             epoch: Epoch(1),

@@ -105,7 +105,12 @@ fn script(steps: &[Step]) -> (Vec<ShardCommand>, Vec<Outcome>, Vec<BTreeMap<u8, 
                     2 => Precondition::Version(Timestamp(3)),
                     _ => Precondition::Any,
                 };
-                let ops = vec![WriteOp { name: name(*doc), precondition, change: Change::Put(document(*content)) }];
+                let ops = vec![WriteOp {
+                    name: name(*doc),
+                    precondition,
+                    change: Change::Put(document(*content)),
+                    actor: Default::default(),
+                }];
                 let refused = match (precondition, present) {
                     (Precondition::Absent, Some(_)) => Some(Refusal::Exists(name(*doc))),
                     (Precondition::Version(Timestamp(3)), _) => {
@@ -129,7 +134,8 @@ fn script(steps: &[Step]) -> (Vec<ShardCommand>, Vec<Outcome>, Vec<BTreeMap<u8, 
             }
             Step::Delete { doc, must_exist } => {
                 let precondition = if *must_exist { Precondition::Present } else { Precondition::Any };
-                let ops = vec![WriteOp { name: name(*doc), precondition, change: Change::Delete }];
+                let ops =
+                    vec![WriteOp { name: name(*doc), precondition, change: Change::Delete, actor: Default::default() }];
                 let existed = model.remove(doc).is_some();
                 let outcome = if !existed && *must_exist {
                     Outcome::Refused(Refusal::NotFound(name(*doc)))
@@ -236,7 +242,12 @@ fn a_late_copy_of_an_acknowledged_write_is_not_applied() {
         container: CONTAINER,
         commit_ts: Timestamp(at),
         session: Some(SessionStamp::new(SessionId(1), sequence, acknowledged_below)),
-        ops: vec![WriteOp { name: name(0), precondition: Precondition::Any, change: Change::Put(document(content)) }],
+        ops: vec![WriteOp {
+            name: name(0),
+            precondition: Precondition::Any,
+            change: Change::Put(document(content)),
+            actor: Default::default(),
+        }],
     };
     apply_all(&kv, &[write(1, 1, 10, 1), write(2, 2, 20, 2)], &[1]);
     let late = apply_all(&kv, &[write(1, 1, 30, 1)], &[1]);
@@ -252,14 +263,24 @@ fn an_old_timestamp_or_shard_map_is_not_the_answer_of_a_write() {
         container: CONTAINER,
         commit_ts: Timestamp(at),
         session: Some(SessionStamp::new(SessionId(1), 7, 0)),
-        ops: vec![WriteOp { name: name(0), precondition: Precondition::Any, change: Change::Put(document(1)) }],
+        ops: vec![WriteOp {
+            name: name(0),
+            precondition: Precondition::Any,
+            change: Change::Put(document(1)),
+            actor: Default::default(),
+        }],
     };
     let other = |at: u64| ShardCommand::Write {
         epoch: Epoch(1),
         container: CONTAINER,
         commit_ts: Timestamp(at),
         session: None,
-        ops: vec![WriteOp { name: name(0), precondition: Precondition::Any, change: Change::Put(document(9)) }],
+        ops: vec![WriteOp {
+            name: name(0),
+            precondition: Precondition::Any,
+            change: Change::Put(document(9)),
+            actor: Default::default(),
+        }],
     };
     apply_all(&kv, &[other(50)], &[1]);
     assert_eq!(apply_all(&kv, &[write(1, 40)], &[1]), [Outcome::Refused(Refusal::WriteTooOld(name(0)))]);
@@ -279,7 +300,12 @@ fn a_dropped_container_takes_no_writes_and_others_do() {
         container: ContainerId(container),
         commit_ts: Timestamp(at),
         session: None,
-        ops: vec![WriteOp { name: name(0), precondition: Precondition::Any, change: Change::Put(document(1)) }],
+        ops: vec![WriteOp {
+            name: name(0),
+            precondition: Precondition::Any,
+            change: Change::Put(document(1)),
+            actor: Default::default(),
+        }],
     };
     let drop_one = ShardCommand::RetainContainers { below: ContainerId(2), live: BTreeSet::new() };
     let outcomes = apply_all(&kv, &[write(1, 10), write(2, 20), drop_one, write(1, 30)], &[4]);

@@ -28,7 +28,12 @@ fn write(sequence: u64, change: Change) -> ShardCommand {
         container: CONTAINER,
         commit_ts: Timestamp(sequence),
         session: Some(SessionStamp::new(SessionId(1), sequence, 0)),
-        ops: vec![WriteOp { name: DocumentName::parse("a").unwrap(), precondition: Precondition::Any, change }],
+        ops: vec![WriteOp {
+            name: DocumentName::parse("a").unwrap(),
+            precondition: Precondition::Any,
+            change,
+            actor: Default::default(),
+        }],
     }
 }
 
@@ -38,7 +43,12 @@ fn prepare(start: u64, change: Change) -> ShardCommand {
         epoch: Epoch(1),
         deadline: Timestamp(100),
         participants: vec![SHARD],
-        intents: vec![Intent { container: CONTAINER, name: DocumentName::parse(&start.to_string()).unwrap(), change }],
+        intents: vec![Intent {
+            container: CONTAINER,
+            name: DocumentName::parse(&start.to_string()).unwrap(),
+            change,
+            actor: Default::default(),
+        }],
         stamp: None,
     })
 }

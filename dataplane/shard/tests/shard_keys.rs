@@ -33,7 +33,7 @@ fn stamp(sequence: u64) -> SessionStamp {
 }
 
 fn intent(container: ContainerId, change: Change) -> Intent {
-    Intent { container, name: name(), change }
+    Intent { container, name: name(), change, actor: Default::default() }
 }
 
 /// The changes that create a document: the document itself and its directory entry.
@@ -67,7 +67,11 @@ impl Shard {
 
     fn put(&self, at: u64, sequence: u64, xml: &str, hash: u64) -> Outcome {
         let change = Change::Put(document(xml, hash));
-        self.write(at, sequence, vec![WriteOp { name: name(), precondition: Precondition::Any, change }])
+        self.write(
+            at,
+            sequence,
+            vec![WriteOp { name: name(), precondition: Precondition::Any, change, actor: Default::default() }],
+        )
     }
 
     fn commit(&self, start: u64, at: u64, sequence: Option<u64>, intents: Vec<Intent>) -> Outcome {

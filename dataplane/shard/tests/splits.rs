@@ -71,6 +71,7 @@ impl Splitting {
             name_vacated_at: None,
             name_held_during: None,
             has_scalar_keys: false,
+            labels: Default::default(),
             retention: Default::default(),
             rules: Default::default(),
         };
@@ -111,7 +112,7 @@ impl Splitting {
     fn write(&mut self, name: u8, change: Change) {
         self.clock += 1;
         let name = DocumentName::parse(&format!("{name}.bin")).unwrap();
-        let ops = vec![WriteOp { name, precondition: Precondition::Any, change }];
+        let ops = vec![WriteOp { name, precondition: Precondition::Any, change, actor: Default::default() }];
         let commit_ts = Timestamp(self.clock);
         self.apply(
             PARENT,
@@ -215,7 +216,12 @@ fn a_rescan_copies_restored_versions_although_they_are_old() {
     let restore = |splitting: &mut Splitting, version: u64, now: u64| {
         let content = EncodedDocument::from_binary(&[now as u8], MediaType::parse("a/b").unwrap());
         let precondition = Precondition::Restored(Dates { version: Timestamp(version), created: Timestamp(1) });
-        let ops = vec![WriteOp { name: DocumentName::parse("a").unwrap(), precondition, change: Change::Put(content) }];
+        let ops = vec![WriteOp {
+            name: DocumentName::parse("a").unwrap(),
+            precondition,
+            change: Change::Put(content),
+            actor: Default::default(),
+        }];
         let commit_ts = Timestamp(now);
         splitting.apply(
             PARENT,

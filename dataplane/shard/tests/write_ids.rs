@@ -29,7 +29,7 @@ fn delete(at: u64, fingerprint: Option<u64>) -> ShardCommand {
         container: ContainerId(4),
         commit_ts: Timestamp(at),
         session: Some(stamp(fingerprint)),
-        ops: vec![WriteOp { name, precondition: Precondition::Any, change: Change::Delete }],
+        ops: vec![WriteOp { name, precondition: Precondition::Any, change: Change::Delete, actor: Default::default() }],
     }
 }
 

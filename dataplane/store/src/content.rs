@@ -108,6 +108,7 @@ pub fn load(
         references,
         placement,
         metadata,
+        label: Some(info.label.clone()).filter(|label| !label.is_none()),
         postings,
         media_type,
         schema_revision: 0,

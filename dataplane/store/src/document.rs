@@ -11,8 +11,8 @@ use crate::metadata;
 use crate::posting::{self, Posting, Postings};
 use crate::projector::Projector;
 use crate::references::{BlockReferences, BlockSource};
-use crate::version::read_media_type;
-use phoenixmldb_types::{MediaType, Metadata, Timestamp};
+use crate::version::{parse_label, read_media_type};
+use phoenixmldb_types::{Label, MediaType, Metadata, Timestamp};
 use phoenixmldb_xdm::json::{JsonWriter, is_json, parse_json_into};
 use phoenixmldb_xdm::parse::{ParseError, ParseOptions, parse_into};
 use phoenixmldb_xdm::pieces::PieceParser;
@@ -52,6 +52,8 @@ pub struct EncodedDocument {
     pub media_type: Option<MediaType>,
     /// The revision of the container's schemas under which a write was admitted. 0 in a read, and without schemas.
     pub schema_revision: u64,
+    /// `None` in a write: the label of the version before stays. `None` in a read: the version has none.
+    pub label: Option<Label>,
 }
 
 /// Marks a metadata block that stands before the document.
@@ -64,6 +66,8 @@ const WITH_REFERENCES: u8 = 4;
 const WITH_MEDIA_TYPE: u8 = 20;
 /// Marks the schema revision, which stands before the document.
 const WITH_SCHEMA_REVISION: u8 = 21;
+/// Marks the label, which stands before the document.
+const WITH_LABEL: u8 = 22;
 
 impl EncodedDocument {
     pub(crate) fn new(content: EncodedContent, text_bytes: u64) -> Self {
@@ -80,7 +84,27 @@ impl EncodedDocument {
             postings,
             media_type: None,
             schema_revision: 0,
+            label: None,
         }
+    }
+
+    /// The label of the version that this write makes of one with the label `before`.
+    #[must_use]
+    pub fn label_after(&self, before: Option<&Label>) -> Label {
+        self.label.as_ref().or(before).cloned().unwrap_or_default()
+    }
+
+    /// Moves a label from the metadata, where callers may give it, to its own field.
+    #[must_use]
+    pub fn with_label_from_metadata(mut self) -> Self {
+        self.label = self.metadata.as_mut().and_then(Metadata::take_label).or(self.label);
+        self
+    }
+
+    /// The metadata as callers get it, with the label.
+    #[must_use]
+    pub fn labeled_metadata(&self) -> Metadata {
+        self.metadata.clone().unwrap_or_default().with_label(&self.label_after(None))
     }
 
     /// Parses and encodes a document in one pass. Text that begins with an object or an array is JSON, all other is
@@ -277,6 +301,9 @@ impl EncodedDocument {
         if let Some(media_type) = &self.media_type {
             writer = writer.u8(WITH_MEDIA_TYPE).bytes(media_type.as_str().as_bytes());
         }
+        if let Some(label) = &self.label {
+            writer = writer.u8(WITH_LABEL).bytes(label.as_str().as_bytes());
+        }
         if self.schema_revision > 0 {
             writer = writer.u8(WITH_SCHEMA_REVISION).u64(self.schema_revision);
         }
@@ -299,7 +326,7 @@ impl EncodedDocument {
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, KvError> {
         let mut reader = Reader::new("encoded document", bytes);
         let (mut metadata, mut postings, mut references) = (None, Postings::default(), None);
-        let (mut media_type, mut schema_revision) = (None, 0);
+        let (mut media_type, mut schema_revision, mut label) = (None, 0, None);
         loop {
             match reader.u8()? {
                 FORMAT => break,
@@ -307,6 +334,7 @@ impl EncodedDocument {
                 WITH_POSTINGS => postings = posting::decode(reader.bytes()?)?,
                 WITH_REFERENCES => references = Some(BlockReferences::read(&mut reader)?),
                 WITH_MEDIA_TYPE => media_type = Some(read_media_type(&mut reader)?),
+                WITH_LABEL => label = Some(parse_label(reader.text()?)?),
                 WITH_SCHEMA_REVISION => schema_revision = reader.u64()?,
                 other => return Err(KvError::damaged("encoded document", format!("unknown format {other}"))),
             }
@@ -338,6 +366,7 @@ impl EncodedDocument {
             postings,
             media_type,
             schema_revision,
+            label,
         })
     }
 }

@@ -24,6 +24,7 @@ use crate::document::EncodedDocument;
 use crate::index_state;
 use crate::keyspace;
 use crate::kv::{Caching, Cf, KvError, Overlay, Snapshot};
+use crate::label_tallies;
 use crate::metadata;
 use crate::migrations;
 use crate::posting::{self, Attachment, Posting, Postings};
@@ -33,10 +34,10 @@ use crate::tally::{self, Tally};
 use crate::upload::{self, Upload};
 use crate::visible::VisibleVersions;
 use phoenixmldb_types::folders::Folders;
-use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
+use phoenixmldb_types::{Author, ContainerId, DocumentName, ShardId, Timestamp};
 use std::collections::BTreeSet;
 
-pub use crate::version::{Record, VersionInfo};
+pub use crate::version::{Record, VersionInfo, parse_label};
 
 /// The record that a reader at `at` sees: a deletion too. `None` when there was no document until then.
 pub fn record_at(snapshot: &dyn Snapshot, document: &[u8], at: Timestamp) -> Result<Option<Record>, KvError> {
@@ -146,6 +147,7 @@ pub(crate) fn record_change(
         counted.replace(old, new);
         tally::put(overlay, shard, container, counted);
     }
+    label_tallies::replace(overlay, (shard, container), old, new)?;
     columns::append_to_journal(overlay, document)?;
     index_state::append_to_journals(overlay, document)
 }
@@ -200,7 +202,7 @@ pub fn put(
     commit_ts: Timestamp,
 ) -> Result<VersionInfo, KvError> {
     let before = record_at(overlay, document, Timestamp::MAX)?.and_then(Record::into_put);
-    put_after(overlay, document, content, before.as_ref(), commit_ts)
+    put_after(overlay, document, content, before.as_ref(), None, commit_ts)
 }
 
 /// As [`put`], for a caller that has already read the newest version. `before` is `None` when the document does not
@@ -210,9 +212,11 @@ pub fn put_after(
     document: &[u8],
     content: &EncodedDocument,
     before: Option<&VersionInfo>,
+    author: Option<Author>,
     commit_ts: Timestamp,
 ) -> Result<VersionInfo, KvError> {
-    let staged = stage(overlay, document, content, commit_ts)?;
+    let label = content.label_after(before.map(|before| &before.label));
+    let staged = VersionInfo { label, author, ..stage(overlay, document, content, commit_ts)? };
     publish(overlay, document, staged, before, commit_ts)
 }
 
@@ -274,7 +278,19 @@ pub fn stage(
     let (placed_by, created_ts) = placement.map(|placement| (placement.hash, placement.created_ts)).unzip();
     let (commit_ts, created_ts) = (Timestamp::ZERO, created_ts.unwrap_or_default());
     let media_type = content.media_type.clone();
-    Ok(VersionInfo { commit_ts, created_ts, text_bytes, nodes, content_hash, blocks, placed_by, media_type })
+    let (label, author) = (content.label_after(None), None);
+    Ok(VersionInfo {
+        commit_ts,
+        created_ts,
+        text_bytes,
+        nodes,
+        content_hash,
+        blocks,
+        placed_by,
+        media_type,
+        label,
+        author,
+    })
 }
 
 /// Makes a staged version visible from `commit_ts` on, and returns its record. A version without metadata of its own
@@ -420,7 +436,7 @@ pub fn delete(
 /// Writes a deletion, whether or not the document exists.
 #[cfg(test)]
 pub(crate) fn put_deletion(overlay: &mut Overlay<'_>, document: &[u8], commit_ts: Timestamp) {
-    let record = Record::Delete { writer: Timestamp::ZERO, commit_ts, is_expiry: false };
+    let record = Record::deletion(Timestamp::ZERO, commit_ts, false);
     overlay.put(Cf::Write, keyspace::version(document, commit_ts), record.encode());
 }
 

@@ -81,7 +81,7 @@ proptest! {
                     let content = EncodedDocument::from_xml(b"<a/>", &ParseOptions::default()).unwrap();
                     mvcc::put(overlay, &document, &EncodedDocument { postings, ..content }, Timestamp(now)).map(drop)
                 }
-                (Step::Delete, Some(before)) => mvcc::delete(overlay, &document, before, &mvcc::Record::Delete { writer: Timestamp::ZERO, commit_ts: Timestamp(now), is_expiry: false }),
+                (Step::Delete, Some(before)) => mvcc::delete(overlay, &document, before, &mvcc::Record::Delete { writer: Timestamp::ZERO, commit_ts: Timestamp(now), is_expiry: false, label: Default::default(), author: None }),
                 (Step::Delete, None) => Ok(()),
                 (Step::Add(age), _) => {
                     let addition = Addition { document: document.clone(), commit_ts: Timestamp(now - age), postings: &postings };

@@ -31,6 +31,16 @@ impl Tally {
         new.inspect(|info| self.add(info.text_bytes, info.media_type.is_some()));
     }
 
+    pub(crate) fn combined(self, other: Self, combine: fn(u64, u64) -> u64) -> Self {
+        let pair = |one: (u64, u64), other: (u64, u64)| (combine(one.0, other.0), combine(one.1, other.1));
+        Self { all: pair(self.all, other.all), parsed: pair(self.parsed, other.parsed) }
+    }
+
+    pub(crate) fn encode(self) -> Vec<u8> {
+        let numbers = [self.all.0, self.all.1, self.parsed.0, self.parsed.1];
+        numbers.into_iter().fold(Writer::with_capacity(24).u8(FORMAT), Writer::varint).finish()
+    }
+
     fn change(&mut self, is_binary: bool, change: impl Fn((u64, u64)) -> (u64, u64)) {
         self.all = change(self.all);
         if !is_binary {
@@ -39,7 +49,7 @@ impl Tally {
     }
 }
 
-fn key(shard: ShardId, container: ContainerId) -> Vec<u8> {
+pub(crate) fn key(shard: ShardId, container: ContainerId) -> Vec<u8> {
     Writer::new().raw(&keyspace::meta(shard, MetaTag::Tallies)).u64(container.0).finish()
 }
 
@@ -53,20 +63,23 @@ pub(crate) fn keep(overlay: &mut Overlay<'_>, shard: ShardId) {
 
 /// The tally of the newest versions. `None` if the shard keeps no tallies yet.
 pub fn newest(snapshot: &dyn Snapshot, shard: ShardId, container: ContainerId) -> Result<Option<Tally>, KvError> {
-    let Some(value) = snapshot.get(Cf::Meta, &key(shard, container))? else {
-        return Ok(are_kept(snapshot, shard)?.then(Tally::default));
-    };
+    match get(snapshot, &key(shard, container))? {
+        None => Ok(are_kept(snapshot, shard)?.then(Tally::default)),
+        stored => Ok(stored),
+    }
+}
+
+pub(crate) fn get(snapshot: &dyn Snapshot, key: &[u8]) -> Result<Option<Tally>, KvError> {
+    let Some(value) = snapshot.get(Cf::Meta, key)? else { return Ok(None) };
     let mut reader = Reader::new("tally", &value);
     reader.version(FORMAT)?;
     Ok(Some(Tally { all: (reader.varint()?, reader.varint()?), parsed: (reader.varint()?, reader.varint()?) }))
 }
 
 /// An empty container has no key, so nothing remains of it.
-pub fn put(overlay: &mut Overlay<'_>, shard: ShardId, container: ContainerId, Tally { all, parsed }: Tally) {
-    if all.0 == 0 {
+pub fn put(overlay: &mut Overlay<'_>, shard: ShardId, container: ContainerId, tally: Tally) {
+    if tally.all.0 == 0 {
         return overlay.delete(Cf::Meta, key(shard, container));
     }
-    let value =
-        [all.0, all.1, parsed.0, parsed.1].into_iter().fold(Writer::with_capacity(24).u8(FORMAT), Writer::varint);
-    overlay.put(Cf::Meta, key(shard, container), value.finish());
+    overlay.put(Cf::Meta, key(shard, container), tally.encode());
 }

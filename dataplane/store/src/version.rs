@@ -7,10 +7,14 @@ use crate::codec::{Reader, Writer};
 use crate::keyspace::FORMAT;
 use crate::kv::KvError;
 use crate::posting;
-use phoenixmldb_types::{MediaType, Timestamp};
+use phoenixmldb_types::{Author, Label, MediaType, Timestamp};
 
 /// Marks the media type of a binary document, which stands before the kind of the record.
 const WITH_MEDIA_TYPE: u8 = 20;
+/// Marks the label, which stands there too.
+const WITH_LABEL: u8 = 21;
+/// Marks the author, which stands there too.
+const WITH_AUTHOR: u8 = 22;
 
 /// A version that has content.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -32,6 +36,9 @@ pub struct VersionInfo {
     pub placed_by: Option<u64>,
     /// Present exactly for a [binary](crate::binary) document.
     pub media_type: Option<MediaType>,
+    /// Decides who may see the version; see [`crate::mask`].
+    pub label: Label,
+    pub author: Option<Author>,
 }
 
 impl VersionInfo {
@@ -59,10 +66,26 @@ pub enum Record {
         commit_ts: Timestamp,
         /// The document has expired, and no client has deleted it.
         is_expiry: bool,
+        /// That of the deleted version.
+        label: Label,
+        author: Option<Author>,
     },
 }
 
 impl Record {
+    /// An unlabeled deletion without an author.
+    #[must_use]
+    pub const fn deletion(writer: Timestamp, commit_ts: Timestamp, is_expiry: bool) -> Self {
+        Self::Delete { writer, commit_ts, is_expiry, label: Label::NONE, author: None }
+    }
+
+    #[must_use]
+    pub const fn label(&self) -> &Label {
+        match self {
+            Self::Put(VersionInfo { label, .. }) | Self::Delete { label, .. } => label,
+        }
+    }
+
     #[must_use]
     pub fn commit_ts(&self) -> Timestamp {
         match self {
@@ -83,12 +106,19 @@ impl Record {
     /// The value to store. The commit timestamp is not in it, because the key has it.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
+        let (Self::Put(VersionInfo { label, author, .. }) | Self::Delete { label, author, .. }) = self;
+        let mut writer = Writer::new().u8(FORMAT);
+        if !label.is_none() {
+            writer = writer.u8(WITH_LABEL).bytes(label.as_str().as_bytes());
+        }
+        if let Some(author) = author {
+            writer = writer.u8(WITH_AUTHOR).bytes(author.as_stored().as_bytes());
+        }
         match self {
-            Self::Delete { writer, is_expiry: true, .. } => Writer::new().u8(FORMAT).u8(0).u64(writer.0).u8(1).finish(),
-            Self::Delete { writer: Timestamp::ZERO, .. } => Writer::new().u8(FORMAT).u8(0).finish(),
-            Self::Delete { writer, .. } => Writer::new().u8(FORMAT).u8(0).u64(writer.0).finish(),
+            Self::Delete { writer: start, is_expiry: true, .. } => writer.u8(0).u64(start.0).u8(1).finish(),
+            Self::Delete { writer: Timestamp::ZERO, .. } => writer.u8(0).finish(),
+            Self::Delete { writer: start, .. } => writer.u8(0).u64(start.0).finish(),
             Self::Put(info) => {
-                let mut writer = Writer::new().u8(FORMAT);
                 if let Some(media_type) = &info.media_type {
                     writer = writer.u8(WITH_MEDIA_TYPE).bytes(media_type.as_str().as_bytes());
                 }
@@ -115,7 +145,7 @@ impl Record {
     pub(crate) fn size(bytes: &[u8]) -> Result<Option<(u64, bool)>, KvError> {
         let mut reader = Reader::new("version", bytes);
         reader.version(FORMAT)?;
-        let (kind, media_type) = read_kind(&mut reader)?;
+        let Head { kind, media_type, .. } = Head::read(&mut reader)?;
         match kind {
             0 => return Ok(None),
             1 => {}
@@ -132,11 +162,18 @@ impl Record {
     pub fn decode(bytes: &[u8], commit_ts: Timestamp) -> Result<Self, KvError> {
         let mut reader = Reader::new("version", bytes);
         reader.version(FORMAT)?;
-        let (kind, media_type) = read_kind(&mut reader)?;
+        let Head { kind, media_type, label, author } = Head::read(&mut reader)?;
+        let (label, author) = (parse_label(label)?, Author::from_stored(author));
         match kind {
             0 => {
                 let writer = if reader.is_empty() { Timestamp::ZERO } else { Timestamp(reader.u64()?) };
-                Ok(Self::Delete { writer, commit_ts, is_expiry: !reader.is_empty() && reader.u8()? == 1 })
+                Ok(Self::Delete {
+                    writer,
+                    commit_ts,
+                    is_expiry: !reader.is_empty() && reader.u8()? == 1,
+                    label,
+                    author,
+                })
             }
             kind @ (1 | 2) => {
                 let placed_by = if kind == 2 { Some(reader.u64()?) } else { None };
@@ -158,6 +195,8 @@ impl Record {
                     blocks,
                     placed_by,
                     media_type,
+                    label,
+                    author,
                 }))
             }
             kind => Err(unknown_kind(kind)),
@@ -165,14 +204,31 @@ impl Record {
     }
 }
 
-fn read_kind(reader: &mut Reader<'_>) -> Result<(u8, Option<MediaType>), KvError> {
-    match reader.u8()? {
-        WITH_MEDIA_TYPE => {
-            let media_type = read_media_type(reader)?;
-            Ok((reader.u8()?, Some(media_type)))
+/// The kind of a record, and what stands before it.
+#[derive(Default)]
+struct Head<'a> {
+    kind: u8,
+    media_type: Option<MediaType>,
+    label: &'a str,
+    author: &'a str,
+}
+
+impl<'a> Head<'a> {
+    fn read(reader: &mut Reader<'a>) -> Result<Self, KvError> {
+        let mut head = Self::default();
+        loop {
+            match reader.u8()? {
+                WITH_MEDIA_TYPE => head.media_type = Some(read_media_type(reader)?),
+                WITH_LABEL => head.label = reader.text()?,
+                WITH_AUTHOR => head.author = reader.text()?,
+                kind => return Ok(Self { kind, ..head }),
+            }
         }
-        kind => Ok((kind, None)),
     }
+}
+
+pub fn parse_label(name: &str) -> Result<Label, KvError> {
+    Label::parse(name).map_err(|error| KvError::damaged("label", error.to_string()))
 }
 
 pub(crate) fn read_media_type(reader: &mut Reader<'_>) -> Result<MediaType, KvError> {

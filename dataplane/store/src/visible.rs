@@ -5,6 +5,8 @@ use crate::dead_ranges::DeadRanges;
 use crate::keyspace;
 use crate::kv::{Caching, Cf, Cursor, Entry, KvError, Snapshot};
 use crate::limits::LIST_ENTRIES_MAX;
+use crate::mask::Mask;
+use crate::tally::Tally;
 use crate::version::{Record, VersionInfo};
 use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::{DocumentName, Timestamp};
@@ -16,6 +18,8 @@ pub struct VisibleVersions<'a> {
     /// Where the next record is looked for.
     next_key: Vec<u8>,
     dead: Option<&'a mut DeadRanges>,
+    snapshot: &'a dyn Snapshot,
+    mask: Option<&'a Mask>,
 }
 
 impl<'a> VisibleVersions<'a> {
@@ -23,7 +27,29 @@ impl<'a> VisibleVersions<'a> {
     #[must_use]
     pub fn new(snapshot: &'a dyn Snapshot, range: Range<Vec<u8>>, at: Timestamp, caching: Caching) -> Self {
         let next_key = range.start.clone();
-        Self { records: ForwardCursor::new(snapshot, Cf::Write, range, caching), at, next_key, dead: None }
+        Self {
+            records: ForwardCursor::new(snapshot, Cf::Write, range, caching),
+            at,
+            next_key,
+            dead: None,
+            snapshot,
+            mask: None,
+        }
+    }
+
+    /// Leaves out what a caller may not see.
+    #[must_use]
+    pub fn masked(self, mask: &'a Mask) -> Self {
+        Self { mask: Some(mask), ..self }
+    }
+
+    /// Counts the remaining documents.
+    pub fn tally(mut self) -> Result<Tally, KvError> {
+        let mut tally = Tally::default();
+        while let Some((_, info)) = self.next_document()? {
+            tally.replace(None, Some(&info));
+        }
+        Ok(tally)
     }
 
     /// Jumps over the deleted documents that are known, and adds those that it finds.
@@ -63,10 +89,13 @@ impl<'a> VisibleVersions<'a> {
 
     /// The next document in name order.
     pub fn next_document(&mut self) -> Result<Option<(DocumentName, VersionInfo)>, KvError> {
+        let (snapshot, mask) = (self.snapshot, self.mask);
         self.next_with(|key, value| {
-            let Some(info) = Record::decode(value, keyspace::split_version(key)?.1)?.into_put() else {
+            let (document, commit_ts) = keyspace::split_version(key)?;
+            let Some(info) = Record::decode(value, commit_ts)?.into_put() else { return Ok(None) };
+            if !mask.map_or(Ok(true), |mask| mask.admits(snapshot, document, &info))? {
                 return Ok(None);
-            };
+            }
             Ok(Some((keyspace::parse_version(key)?.1, info)))
         })
     }
@@ -96,7 +125,11 @@ impl<'a> VisibleVersions<'a> {
 
     /// The version of one document, which is given by [`keyspace::document`]. `None` if it does not exist.
     pub fn find(&mut self, document: &[u8]) -> Result<Option<VersionInfo>, KvError> {
-        version_in(self.records.at_or_after(&keyspace::version(document, self.at))?, document)
+        let found = version_in(self.records.at_or_after(&keyspace::version(document, self.at))?, document)?;
+        match self.mask {
+            Some(mask) => mask.filter(self.snapshot, document, found),
+            None => Ok(found),
+        }
     }
 }
 

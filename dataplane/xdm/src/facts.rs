@@ -23,7 +23,9 @@ pub struct Facts {
     pub bytes: u64,
     /// Number of nodes in the tree.
     pub nodes: u64,
-    /// Metadata that users store with the document, by key.
+    /// Who has written this version. Not every reader may know, so [`Self::get`] does not return it.
+    pub author: Option<Str>,
+    /// Metadata that users store with the document, by key, and its label.
     pub metadata: BTreeMap<Str, Str>,
 }
 
@@ -45,6 +47,7 @@ impl Facts {
             "version" => self.version.and_then(number),
             "size" => number(self.bytes),
             "node-count" => number(self.nodes),
+            "label" => self.metadata.get(key).cloned().map(Atomic::string),
             _ => None,
         }
     }

@@ -371,6 +371,11 @@ pub trait Resolver: Send + Sync {
     fn user(&self) -> Option<&str> {
         None
     }
+    /// Whether that user may know who has written the documents of a container.
+    fn shows_authors(&self, container: &str) -> bool {
+        let _ = container;
+        false
+    }
     /// The role that an endpoint lends to the query. Code that the query loads can use it only with an approval.
     fn role(&self) -> Option<&Role> {
         None

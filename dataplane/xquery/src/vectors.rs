@@ -105,10 +105,16 @@ fn checked(vector: Vec<f32>) -> Result<Option<Vec<f32>>> {
     }
 }
 
-/// The finite numbers of a vector, of which at least one is not zero. `None` if there are no numbers. Error: FORG0001.
+/// The finite numbers of a vector, of which at least one is not zero. `None` for the empty sequence, and for a node without numbers.
+/// Error: FORG0001.
 pub fn read(value: &Sequence) -> Result<Option<Vec<f32>>> {
-    let is_stored = matches!(value.first(), Some(Item::Node(_)));
-    numbers(value).and_then(checked).map_err(|error| if is_stored { error } else { error.about_no_document() })
+    let vector = numbers(value).and_then(checked);
+    match (value.first(), vector) {
+        (None | Some(Item::Node(_)), vector) => vector,
+        // A search by an empty question would return arbitrary documents.
+        (Some(_), Ok(None)) => Err(invalid("it has no numbers; compute the embedding again").about_no_document()),
+        (Some(_), vector) => vector.map_err(Error::about_no_document),
+    }
 }
 
 /// The cosine of the angle between two results of [`read`]. The sums have a fixed order, so all processors give the same bits.

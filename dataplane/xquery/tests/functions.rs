@@ -49,7 +49,8 @@ const CRYPTO: &str = "hmac 2 3, uuid 0";
 /// Functions that ask the database.
 const DATABASE: &str = "metadata 1 2";
 /// Functions that manage documents.
-const MANAGEMENT: &str = "approve 2, binary-doc 1, containers 0, copy 2 3, delete 1 2, doc-at 2, move 2 3, put 2 3, remove-metadata 2, set-metadata 2 3, validate 2 3, xinclude 1";
+const MANAGEMENT: &str = "approve 2, author 1, binary-doc 1, containers 0, copy 2 3, delete 1 2, doc-at 2, label 1, move 2 3, put 2 3, \
+                          remove-metadata 2, set-label 2, set-metadata 2 3, validate 2 3, xinclude 1";
 /// Functions that update JSON values.
 const JSON_UPDATES: &str = "json-append 2, json-merge 2, json-remove 1 2, json-set 2 3";
 /// Functions for HTTP endpoints.

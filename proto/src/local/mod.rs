@@ -6,9 +6,10 @@ mod script;
 pub use admitted_messages::AdmittedMessages;
 pub use script::{Caller, Committed, Output, Precondition, Rewrite, Script, Step};
 
+use crate::admin::access_service_server::AccessService;
 use crate::admin::{
     GetClusterRequest, GetClusterResponse, GetTopologyRequest, GetTopologyResponse, ListEventsRequest,
-    ListEventsResponse, WhoAmIRequest, WhoAmIResponse,
+    ListEventsResponse,
 };
 use crate::problem::Problem;
 use crate::v1::change_service_server::ChangeService;
@@ -80,10 +81,10 @@ pub struct DataServices {
     pub transactions: Arc<dyn Transactions>,
 }
 
-/// The calls of `AccessService` and `ClusterService` that the HTTP API makes.
+/// `AccessService`, and the calls of `ClusterService` that the HTTP API makes.
 #[allow(missing_docs)]
 pub trait AdminServices: Send + Sync {
-    fn who_am_i(&self, request: Request<WhoAmIRequest>) -> Answer<'_, WhoAmIResponse>;
+    fn access(&self) -> Arc<dyn AccessService>;
     fn get_cluster(&self, request: Request<GetClusterRequest>) -> Answer<'_, GetClusterResponse>;
     fn get_topology(&self, request: Request<GetTopologyRequest>) -> Answer<'_, GetTopologyResponse>;
     fn list_events(&self, request: Request<ListEventsRequest>) -> Answer<'_, ListEventsResponse>;

@@ -3,6 +3,7 @@
 //!
 //! They are part of the [cluster map](crate::cluster_map), so every node can check a login while no controller runs.
 
+use crate::provider::Provider;
 use crate::trusted_hosts::TrustedHosts;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,6 +67,12 @@ pub struct Access {
     /// [`Feature::SecureDefaults`](crate::Feature::SecureDefaults).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hosts: Option<TrustedHosts>,
+    /// Identity providers by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub providers: BTreeMap<String, Provider>,
+    /// The issuers of removed providers by name. Versions and stored results still name their users, so no other issuer gets the name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub former_issuers: BTreeMap<String, String>,
 }
 
 impl Access {

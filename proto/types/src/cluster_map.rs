@@ -200,6 +200,9 @@ pub struct MapContainer {
     /// It has never had, and never accepts, a JSON array or object as a shard key. A restore stores such keys.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_scalar_keys: bool,
+    /// The labels that its documents may have. None is ever removed, because earlier versions keep theirs.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub labels: Arc<BTreeSet<crate::Label>>,
 }
 
 impl MapContainer {

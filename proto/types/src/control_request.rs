@@ -66,6 +66,8 @@ pub enum ContainerChange {
     Retention(RetentionChange),
     /// Replaces its rules, unless another change came first.
     Rules(Box<RulesUpdate>),
+    /// Adds to its labels.
+    Labels(Vec<crate::Label>),
     /// Changes its indexes.
     Indexes(IndexChange),
 }

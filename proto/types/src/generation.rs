@@ -70,4 +70,8 @@ features! {
     Vectors: 15, "a vector index";
     /// Searches with the option `any-word`, which an earlier release would take for words.
     AnyWord: 15, "the search option any-word";
+    /// Labels and authors in versions, grants that name labels, and the labels of a writer in the log.
+    Labels: 15, "a label";
+    /// Identity providers, and callers with their tokens.
+    Providers: 15, "an identity provider";
 }

@@ -124,3 +124,12 @@ pub const INFO_LOG_FILES_MAX: usize = 4;
 
 /// Longest path of a subtree to describe, in bytes: a description lists no longer one.
 pub const SUBTREE_PATH_BYTES_MAX: usize = 1_024;
+
+/// Longest label, in bytes: that of a host name's label, so that a tenant's subdomain fits. Every version stores it.
+pub const LABEL_BYTES_MAX: usize = 63;
+
+/// Most labels of one container. Every node holds them, and a request carries those of its caller.
+pub const LABELS_MAX: usize = 1_000;
+
+/// Longest ID and longest display name of an author, in bytes: the name of a provider, and the 255 of an OpenID Connect subject.
+pub const AUTHOR_NAME_BYTES_MAX: usize = 384;

@@ -6,6 +6,7 @@
 //! A value is text. It may have only characters that XML allows, because queries put values into XML. Values that are
 //! [already stored](Metadata::stored) may have others, and readers see U+FFFD in place of each.
 
+use crate::label::{LABEL_KEY, Label};
 use crate::limits::METADATA_KEY_BYTES_MAX;
 use crate::name::NameError;
 use std::collections::BTreeMap;
@@ -22,7 +23,7 @@ pub(crate) fn check(key: &str) -> Result<(), NameError> {
     if key.chars().any(char::is_control) {
         return refuse("control characters are not allowed");
     }
-    if key.starts_with("dbxml:") {
+    if key.starts_with("dbxml:") && key != LABEL_KEY {
         return refuse("keys that start with dbxml: are reserved and cannot be set");
     }
     Ok(())
@@ -51,6 +52,7 @@ impl Metadata {
     pub fn stored(values: impl IntoIterator<Item = (String, String)>) -> Result<Self, NameError> {
         let values: BTreeMap<String, String> = values.into_iter().collect();
         values.keys().try_for_each(|key| check(key))?;
+        values.get(LABEL_KEY).map(|name| Label::parse(name)).transpose()?;
         Ok(Self(values))
     }
 
@@ -76,10 +78,23 @@ impl Metadata {
     /// Removes keys, then sets values, also for removed keys. A key that does not exist can be removed.
     #[must_use]
     pub fn changed<'a>(mut self, remove: impl IntoIterator<Item = &'a str>, set: Self) -> Self {
-        for key in remove {
+        // Code that clears all keys must not publish a document.
+        for key in remove.into_iter().filter(|key| *key != LABEL_KEY) {
             self.0.remove(key);
         }
         self.0.extend(set.0);
+        self
+    }
+
+    /// Takes out the label, which is stored apart from the other values.
+    pub fn take_label(&mut self) -> Option<Label> {
+        self.0.remove(LABEL_KEY).map(|name| Label::parse(&name).expect("it was checked with the keys"))
+    }
+
+    /// The values as readers get them, with the label of their document.
+    #[must_use]
+    pub fn with_label(mut self, label: &Label) -> Self {
+        self.0.extend((!label.is_none()).then(|| (LABEL_KEY.to_owned(), label.to_string())));
         self
     }
 }

@@ -67,6 +67,14 @@ pub enum NameError {
         /// The name that follows it.
         local: String,
     },
+    /// A label.
+    #[error(
+        "label {text:?} is not valid: use 1 to 63 letters, digits, '.', '-' and '_', starting with a letter or digit"
+    )]
+    Label {
+        /// The text that was given.
+        text: String,
+    },
     /// A key of a document's metadata.
     #[error("metadata key {text:?} is not valid: {rule}")]
     MetadataKey {
@@ -106,6 +114,7 @@ impl NameError {
             | Self::Index { .. }
             | Self::IndexDefinition { .. }
             | Self::IndexPrefix { .. }
+            | Self::Label { .. }
             | Self::MetadataKey { .. }
             | Self::MetadataValue { .. }
             | Self::TransactionId { .. } => None,

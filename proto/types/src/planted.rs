@@ -47,6 +47,18 @@ bugs! {
     AckBeforeQuorum = "ack-before-quorum",
     /// A strong read does not check that the replica still leads.
     ReadWithoutBarrier = "read-without-barrier",
+    /// A reader gets a version whose label it lacks.
+    RecordIgnoresLabel = "record-ignores-label",
+    /// A reader of the past needs only the label that the document had then.
+    PastIgnoresCurrentLabel = "past-ignores-current-label",
+    /// Indexes and columns count documents whose labels the reader lacks.
+    SegmentIgnoresLabel = "segment-ignores-label",
+    /// Readers with different labels share what a shard has cached about a container.
+    CacheIgnoresLabels = "cache-ignores-labels",
+    /// A shard reads the other side of a join with the rights of its node.
+    JoinIgnoresLabels = "join-ignores-labels",
+    /// A writer replaces a document whose label it lacks.
+    WriteIgnoresLabel = "write-ignores-label",
     /// A repeated write is applied again.
     NoSessions = "no-sessions",
     /// Snapshots leave out sessions, so a repeated write is applied again.

@@ -1,9 +1,9 @@
-//! The format of a file that contains a password or an API key.
+//! The format of a file that contains a password, an API key or a token.
 
 use std::io::{self, Read};
 
-/// Longest file with a secret, in bytes: a larger one is some other file.
-const SECRET_BYTES_MAX: u64 = 4_096;
+/// Longest file with a secret, in bytes: more than the longest token. A larger one is some other file.
+const SECRET_BYTES_MAX: u64 = 64 << 10;
 
 /// Reads a secret. `None`: the input is not exactly one line of text.
 pub fn read_secret(input: impl Read) -> io::Result<Option<String>> {

@@ -58,6 +58,7 @@ async fn load(client: &Client, data: Data) -> Result<()> {
             name: file_name(number),
             content: data.document(container, number).into(),
             metadata: None,
+            label: None,
         };
         store(client, container, data.count(container), new).await?;
     }

@@ -108,6 +108,7 @@ pub(crate) async fn load(client: &Client, container: &str, documents: u32) -> Re
             name: orders::name(number),
             content: orders::order(number).0.into(),
             metadata: None,
+            label: None,
         };
         for result in client.put_documents(container, numbers.map(new).collect()).await? {
             result?;

@@ -103,7 +103,12 @@ async fn ours(folder: &Path, documents: u32, workload: &Workload<'_>) -> Result<
     for (container, count) in containers(documents) {
         let options = ContainerOptions { indexes: vec!["body as text".to_owned()], ..ContainerOptions::default() };
         client.create_container(container, options, false).await?;
-        let new = |number| NewDocument { name: document_name(number), content: article(number).into(), metadata: None };
+        let new = |number| NewDocument {
+            name: document_name(number),
+            content: article(number).into(),
+            metadata: None,
+            label: None,
+        };
         store(&client, container, count, new).await?;
     }
     // Like the load of BaseX, this one includes building the index.

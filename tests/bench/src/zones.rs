@@ -30,7 +30,8 @@ pub(crate) async fn start(
     let formed = wait_for(&client, "forming", |view| view.formed && balanced(view) && healthy(view)).await;
     formed.map_err(|error| cluster.explain(error))?;
     client.create_container(CONTAINER, ContainerOptions::default(), false).await?;
-    let zero = |number: u32| NewDocument { name: number.to_string(), content: "<n>0</n>".into(), metadata: None };
+    let zero =
+        |number: u32| NewDocument { name: number.to_string(), content: "<n>0</n>".into(), metadata: None, label: None };
     store(&client, CONTAINER, counters, zero).await?;
     Ok((cluster, client))
 }

@@ -130,7 +130,7 @@ async fn a_restore_differs_in_nothing_from_its_source() {
         );
 
         // The past is closed, also to an administrator, and a feed does not pretend to have its events.
-        let original = Some(OriginalVersion { version: 1 << 40, created_ms: 1 });
+        let original = Some(OriginalVersion { version: 1 << 40, created_ms: 1, author: None });
         let document = Some(NewDocument { name: "forged".into(), content: "<f/>".into(), ..NewDocument::default() });
         let versions = vec![RestoredVersion { document, original, ..RestoredVersion::default() }];
         let forged = anna.restore_versions(RestoreVersionsRequest { container: "notes".into(), versions }).await;

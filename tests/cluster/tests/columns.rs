@@ -54,6 +54,7 @@ async fn columns_answer_in_any_spelling_across_a_restart_and_a_split() {
         name: format!("{n}.xml"),
         content: format!("<o id='K{n}' tags='t{} u'><s>s{}</s><t>{}</t></o>", n % 20, n % 11, n * 7 % 500).into(),
         metadata: None,
+        label: None,
     };
     for first in (0..ORDERS).step_by(500) {
         let answers = client.put_documents("orders", (first..first + 500).map(order).collect()).await.unwrap();

@@ -19,7 +19,12 @@ async fn loops_over_distant_documents_are_prefetched() {
     relay.separate(&mut cluster).unwrap();
     let client = formed(&mut cluster).await;
     client.create_container("d", ContainerOptions::default(), false).await.unwrap();
-    let document = |n: u32| NewDocument { name: n.to_string(), content: format!("<n>{n}</n>").into(), metadata: None };
+    let document = |n: u32| NewDocument {
+        name: n.to_string(),
+        content: format!("<n>{n}</n>").into(),
+        metadata: None,
+        label: None,
+    };
     assert!(client.put_documents("d", (1..=200).map(document).collect()).await.unwrap().iter().all(Result::is_ok));
     let reads = async || {
         let pages = futures::future::join_all(cluster.nodes.iter().map(|node| scrape(&node.client, "/metrics"))).await;

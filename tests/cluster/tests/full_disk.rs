@@ -36,6 +36,10 @@ async fn a_full_disk_makes_a_node_read_only_until_there_is_room() {
         shards.lines().filter_map(|line| line.split_whitespace().nth(2).map(str::to_owned)).collect()
     };
     assert_eq!(cli(1, "container create c").0, 0);
+    assert_eq!(cli(1, "container create passages").0, 0);
+    let load = "for \\$n in 1 to 30 return put(<p n='{\\$n}'><v>{\\$n} 1</v></p>, 'passages/' || \\$n)";
+    assert_eq!(cli(1, &format!("query \"{load}\"")).0, 0);
+    let nearest = "query \"string((for \\$p in collection('passages')/p order by dbxml:similarity(\\$p/v, [7, 1]) descending return \\$p/@n)[1])\"";
     until("node3 leads a shard", || async { leaders().contains(&"node3".to_owned()) }).await;
 
     fill(&hosts, 3, Some(10));
@@ -46,6 +50,8 @@ async fn a_full_disk_makes_a_node_read_only_until_there_is_room() {
         assert_eq!(code, 0, "{error}");
     }
     assert_eq!(cli(3, "query \"count(collection('c'))\"").1, "9\n", "it serves reads");
+    assert_eq!(cli(1, "index create passages 'v as vector(2)'").0, 0);
+    assert_eq!(cli(3, nearest).1, "7\n", "it searches without the segments that it could not store");
 
     fill(&hosts, 2, Some(10));
     until("two full disks of three are named", || async {
@@ -66,6 +72,7 @@ async fn a_full_disk_makes_a_node_read_only_until_there_is_room() {
     (1..=3).for_each(|host| fill(&hosts, host, None));
     until("writes are taken again", || async { put(2, 42).0 == 0 }).await;
     hosts.until_replicas_are_equal().await;
+    assert_eq!(cli(3, nearest).1, "7\n");
     assert!((1..=3).all(|host| !hosts.has_ended(host)), "no process has ended");
 
     // The allocation fails, but only after it has taken all the space, including what is reserved for root.

@@ -91,7 +91,10 @@ async fn exported_metrics_match_the_documentation() {
     // Checks both pages of every node.
     for node in &nodes {
         let process = scrape(node, "/metrics").await;
-        assert_eq!(exported(&process), documented("/metrics`"), "the process page of {node}");
+        let mut expected = documented("/metrics`");
+        // It has one sample for each provider, and this cluster has none.
+        expected.get_mut("phoenixmldb_provider_keys_failing").unwrap().1.clear();
+        assert_eq!(exported(&process), expected, "the process page of {node}");
         // During an election a shard has no leader.
         until("the cluster page shows a healthy cluster", || async {
             let whole = scrape(node, "/cluster/metrics").await;

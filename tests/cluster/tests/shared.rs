@@ -19,7 +19,7 @@ pub(crate) struct Servers {
     pub(crate) cluster: LocalCluster,
     pub(crate) client: Client,
     /// The last field, so that it is removed after the processes have ended.
-    folder: TempDir,
+    pub(crate) folder: TempDir,
 }
 
 impl Servers {
@@ -120,7 +120,7 @@ pub(crate) async fn create(client: &Client, container: &str, shard_key_path: &st
 }
 
 pub(crate) fn document(name: impl Into<String>, text: impl Into<Vec<u8>>) -> NewDocument {
-    NewDocument { name: name.into(), content: text.into().into(), metadata: None }
+    NewDocument { name: name.into(), content: text.into().into(), metadata: None, label: None }
 }
 
 /// Stores documents in batches, which costs far less than a call for each.

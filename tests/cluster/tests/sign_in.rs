@@ -71,7 +71,7 @@ async fn clients_of_a_file_without_tls_go_on_with_plain_passwords(hosts: &mut Ho
     hosts.start(1, &format!("phoenixmldb-server --data /data/plain --bind :: --shards 1 --config {config}"));
     let whoami = format!("-e node1 whoami --user anna --secret-file {password}");
     until("anna can sign in", || async { run(hosts, 2, &format!("{whoami} --allow-plain-passwords")).0 == 0 }).await;
-    assert_ends(run(hosts, 2, &whoami), 4, "not encrypted, so no password or API key was sent");
+    assert_ends(run(hosts, 2, &whoami), 4, "not encrypted, so no password, API key or token was sent");
     assert!(std::fs::read_to_string(hosts.log(1)).unwrap().contains("passwords are accepted without TLS"));
 }
 

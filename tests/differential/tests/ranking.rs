@@ -95,6 +95,18 @@ fn the_parts_of_a_search_page_fetch_one_page_from_each_container() {
             22,
         ),
         (
+            "declare variable $hits := HITS; (count($hits), \
+             subsequence(for $a in $hits SCORES order by $b + 3 * $t descending return $a/title, 1, 10))",
+            10,
+        ),
+        (
+            "declare function local:page($hits as element()*) { \
+             subsequence(for $a in $hits SCORES order by $b + 3 * $t descending return $a/title, 1, 10) }; \
+             declare function local:hits() { HITS }; \
+             let $found := local:hits() return (count($found), local:page($found))",
+            10,
+        ),
+        (
             "let $hits := if (year-from-date(current-date()) > 0) then HITS else collection('orders')/article return \
              (count($hits), subsequence(for $a in $hits SCORES order by $b + 3 * $t descending return $a/title, 1, 10))",
             10,

@@ -235,7 +235,7 @@ impl Api {
             settings: Some(settings),
             call_id,
             confirm: true,
-            check: None,
+            ..Default::default()
         };
         self.unary(self.containers().update_container(self.request(request))).await.map(drop)
     }

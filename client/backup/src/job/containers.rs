@@ -8,8 +8,9 @@ use phoenixmldb_client::admin_v1::{ClusterSnapshot, ContainerView};
 use phoenixmldb_client::documents::UpdateOptions;
 use phoenixmldb_client::v1::{ContainerInfo, ContainerSettings};
 use phoenixmldb_client::{Client, TransactionOptions};
-use phoenixmldb_types::ContainerName;
 use phoenixmldb_types::units::period_text;
+use phoenixmldb_types::{ContainerName, Label};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -122,11 +123,39 @@ async fn denied_read(client: &Client, container: &str) -> Option<Denied> {
     caller(client).await.ok()?.check_container_right(container, Permissions::of(&[Permission::Get])).err()
 }
 
+/// Refuses a backup that would silently lack the documents with some label.
+pub(crate) async fn check_labels(client: &Client, container: &crate::Container) -> Result<(), JobError> {
+    if container.labels.is_empty() {
+        return Ok(());
+    }
+    let checked = caller(client).await?.check_labels(
+        container.name.as_str(),
+        &container.labels,
+        Permissions::of(&[Permission::Get]),
+    );
+    checked.map_err(|denied| JobError::new(Cause::Auth, denied.to_string()).next(denied.help()))
+}
+
+/// Gives a container those labels of an export or backup that it lacks, before any document needs them.
+#[phoenixmldb_types::boxed]
+pub async fn define_labels(client: &Client, name: &str, labels: &BTreeSet<Label>) -> Result<(), JobError> {
+    if labels.is_empty() {
+        return Ok(());
+    }
+    let known =
+        client.list_containers(false).await?.into_iter().find(|known| known.name == name).unwrap_or_default().labels;
+    let missing = Vec::from_iter(labels.iter().map(ToString::to_string).filter(|label| !known.contains(label)));
+    if !missing.is_empty() {
+        client.add_labels(name, missing).await?;
+    }
+    Ok(())
+}
+
 /// The user of a client, with those grants that this release knows.
 pub(crate) async fn caller(client: &Client) -> Result<Caller, JobError> {
     let me = client.who_am_i().await?;
     let rights = Rights::of(me.grants.iter().filter_map(|grant| Grant::parse(grant).ok()));
-    Ok(Caller { user: Some(me.user).filter(|user| !user.is_empty()), rights })
+    Ok(Caller { user: Some(me.user).filter(|user| !user.is_empty()), token: None, rights })
 }
 
 /// Gives a new container the settings of an export or backup.

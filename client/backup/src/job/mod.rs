@@ -20,7 +20,7 @@ pub use batches::{Batch, BatchResponse, RESPONSE_BYTES_MAX};
 pub use calls::{Calls, READS_MAX};
 pub(crate) use cluster::lacks_whole_backups;
 pub use cluster::{POLL, current_snapshot, patient, snapshot};
-pub use containers::{apply_settings, settings_of};
+pub use containers::{apply_settings, define_labels, settings_of};
 pub(crate) use error::NO_SPACE;
 pub use error::{Cause, JobError, further_places, reason};
 pub use paths::extended;

@@ -19,7 +19,7 @@ mod versions;
 pub(crate) mod volume;
 
 use crate::job::configuration::parse_access;
-use crate::job::containers::{apply_settings, settings_of};
+use crate::job::containers::{apply_settings, define_labels, settings_of};
 use crate::job::progress::{Progress, Stage};
 use crate::job::{Cause, JobError, Observer, lacks_whole_backups, patient, rules};
 use crate::storage::Storage;
@@ -219,6 +219,7 @@ impl Started<'_> {
                 done.there += target.there;
                 continue;
             }
+            define_labels(client, target.name.as_str(), &manifest.containers[target.place].labels).await?;
             if target.is_marked {
                 let saved = &manifest.containers[target.place].indexes;
                 done.warnings

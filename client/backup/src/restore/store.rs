@@ -166,7 +166,7 @@ impl Done {
 
 fn in_memory<R: Read + Seek>(entry: Entry<R>) -> Result<NewDocument, JobError> {
     let content = entry.content.into_bytes().map_err(|error| JobError::io(&error))?.into();
-    Ok(NewDocument { name: entry.name.to_string(), content, metadata: Some(entry.metadata) })
+    Ok(NewDocument { name: entry.name.to_string(), content, metadata: Some(entry.metadata), label: None })
 }
 
 /// Stores documents in one call. Those that fail there are sent alone, to succeed or to say what is wrong.
@@ -193,7 +193,7 @@ async fn store_batch(client: &Client, target: &Target, documents: Vec<NewDocumen
 }
 
 async fn store(client: &Client, target: &Target, document: NewDocument) -> Result<Stored, JobError> {
-    let NewDocument { name, content, metadata } = document;
+    let NewDocument { name, content, metadata, .. } = document;
     let bytes = content.len() as u64;
     let options = target.put_options(&name, metadata);
     outcome(

@@ -72,7 +72,7 @@ impl Target {
 
     pub(super) fn put_options(&self, name: &str, metadata: Option<BTreeMap<String, String>>) -> PutOptions {
         let if_version = self.outdated.get(name).copied();
-        PutOptions { no_overwrite: if_version.is_none(), if_version, metadata }
+        PutOptions { no_overwrite: if_version.is_none(), if_version, metadata, label: None }
     }
 
     /// A client that reaches only this container.

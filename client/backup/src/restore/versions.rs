@@ -9,7 +9,7 @@ use crate::job::{JobError, ShardBatches};
 use crate::{Archive, Content, Entry};
 use futures::future::Either;
 use phoenixmldb_client::v1::{
-    ChangeKind, Metadata, NewDocument, OriginalVersion, PutDocumentRequest, PutResult, RestoreVersionsRequest,
+    Author, ChangeKind, Metadata, NewDocument, OriginalVersion, PutDocumentRequest, PutResult, RestoreVersionsRequest,
     RestoredVersion,
 };
 use phoenixmldb_client::{Client, ClientError, Code, PublicError};
@@ -23,11 +23,13 @@ fn head<R>(entry: &Entry<R>) -> RestoredVersion {
         name: entry.name.to_string(),
         metadata: Some(Metadata { values: entry.metadata.clone() }),
         media_type: entry.media_type.clone().unwrap_or_default(),
+        label: entry.metadata.get(phoenixmldb_types::label::LABEL_KEY).cloned(),
         ..NewDocument::default()
     };
+    let author = entry.author.clone().map(|author| Author { id: author.id, name: author.name });
     RestoredVersion {
         document: Some(document),
-        original: Some(OriginalVersion { version: entry.version, created_ms: entry.created_ms }),
+        original: Some(OriginalVersion { version: entry.version, created_ms: entry.created_ms, author }),
         kind: if entry.deleted { ChangeKind::Delete } else { ChangeKind::Put }.into(),
         expired: entry.expired,
     }

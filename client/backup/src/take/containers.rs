@@ -54,6 +54,7 @@ impl<'a> Containers<'a> {
             let is_later = self.may_be_early() && info.created_ms > Timestamp(at).ms();
             let (rules, missing) = Box::pin(rules::read(client, &info, what.stale)).await?;
             let mut container = settings(info, rules)?;
+            crate::job::containers::check_labels(client, &container).await?;
             earlier_time::rewind_expiry(cluster, &mut container, at);
             wanted.push(Wanted { container, is_later, missing });
         }
@@ -92,6 +93,7 @@ fn settings(container: ContainerInfo, rules: SavedRules) -> Result<Container, Jo
     let options = container.options.unwrap_or_default();
     let settings = container.settings.unwrap_or_default();
     let placement = container.placement.unwrap_or_default();
+    let labels: Result<_, _> = container.labels.iter().map(|label| phoenixmldb_types::Label::parse(label)).collect();
     Ok(Container {
         name: ContainerName::parse(&container.name).map_err(|error| JobError::new(Cause::Failed, error.to_string()))?,
         id: container.id,
@@ -100,6 +102,7 @@ fn settings(container: ContainerInfo, rules: SavedRules) -> Result<Container, Jo
         indexes: options.indexes,
         compact: placement.compact,
         placement_group: placement.group,
+        labels: labels.map_err(|error| JobError::new(Cause::Failed, error.to_string()))?,
         history_ms: settings.history_ms,
         expire_after_ms: settings.expire_after_ms,
         rules,

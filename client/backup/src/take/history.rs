@@ -10,6 +10,7 @@ use crate::{Container, Document};
 use futures::future::try_join_all;
 use phoenixmldb_client::documents::ReadOptions;
 use phoenixmldb_client::v1::{ChangeKind, Consistency, DocumentInfo, DocumentVersion, ListHistoryRequest};
+use phoenixmldb_types::label::LABEL_KEY;
 use std::io::Write;
 
 /// A line that the history needs.
@@ -131,7 +132,17 @@ impl<W: Write> Pass<'_, '_, W> {
                     None if replaced_by == 0 => {
                         let (modified_ms, expired) = (version.modified_ms, version.expired());
                         let deletion = Document::deletion(parse(&version.name)?);
-                        self.add(&Document { version: version.version, modified_ms, expired, ..deletion })?;
+                        let label = version.label.filter(|label| !label.is_empty());
+                        let metadata = label.map(|label| (LABEL_KEY.to_owned(), label)).into_iter().collect();
+                        let author = version.author.map(Into::into);
+                        self.add(&Document {
+                            version: version.version,
+                            modified_ms,
+                            expired,
+                            author,
+                            metadata,
+                            ..deletion
+                        })?;
                     }
                     None => match Box::pin(self.add_streamed(&info, options, replaced_by)).await {
                         // It has aged out of the history, or has been purged, since it was listed.

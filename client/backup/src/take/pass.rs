@@ -419,6 +419,7 @@ pub(super) fn line(info: &DocumentInfo, got: GetDocumentResponse) -> Result<Docu
         modified_ms: info.modified_ms,
         replaced_by: 0,
         expired: false,
+        author: got.document.as_ref().and_then(|read| read.author.clone()).map(Into::into),
         metadata: got.metadata.unwrap_or_default().values,
         // Not that of the listing: a pass that mixes snapshots may have read a later version.
         media_type: got.document.map(|read| read.media_type).filter(|media_type| !media_type.is_empty()),

@@ -58,11 +58,25 @@ impl Command for Doctor {
             let backup_ms_max = u64::try_from(self.backup_hours.as_millis()).unwrap_or(u64::MAX);
             let mut found = findings(&Known { cluster: &cluster, nodes: &nodes, backup_ms_max });
             found.extend(expiring(&texts, cluster.taken_ms));
+            found.extend(
+                texts.iter().flat_map(|(node, page)| page.lines().filter_map(|line| unreachable_provider(node, line))),
+            );
             show(&out, &cluster, &found)?;
             Ok(if found.is_empty() { Exit::Ok } else { Exit::Unhealthy })
         };
         global.in_time(check).await
     }
+}
+
+/// The finding in a line of a node's metrics, if it reports that the keys of an identity provider cannot be updated.
+fn unreachable_provider(node: &str, line: &str) -> Option<Finding> {
+    let name = line.strip_prefix("phoenixmldb_provider_keys_failing{provider=\"")?.strip_suffix("\"} 1")?;
+    Some(Finding {
+        check: "identity providers",
+        what: format!("{node} cannot update the keys of identity provider {name}"),
+        cost: "tokens that are signed with a new key are rejected, and a withdrawn key stays trusted",
+        next: format!("look for the reason in the log of {node}"),
+    })
 }
 
 /// What a node says about itself.

@@ -1,6 +1,7 @@
 //! `history`: lists the retained versions of a document.
 
 use crate::command::Command;
+use crate::commands::whoami::user_text;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
@@ -40,7 +41,7 @@ impl Command for History {
         let out = global.out()?;
         let client = global.client()?;
         let mut remaining = self.limit.unwrap_or(u32::MAX);
-        let mut before = None;
+        let (mut before, mut is_wide) = (None, false);
         loop {
             let page = client.list_versions(&self.container, &self.name, before, remaining.min(PAGE_ENTRIES)).await?;
             if before.is_none() && page.versions.is_empty() {
@@ -49,7 +50,8 @@ impl Command for History {
                 return Err(CliError::new(Exit::Failed, why).next(next));
             }
             if before.is_none() && !out.json() {
-                out.line(&columns("VERSION", "TIME", "CHANGE", "BYTES"))?;
+                is_wide = page.versions.iter().any(|it| it.author.is_some() || !it.label().is_empty());
+                out.line(&columns("VERSION", "TIME", "CHANGE", ["BYTES", "LABEL", "AUTHOR"], is_wide))?;
             }
             for change in &page.versions {
                 if out.json() {
@@ -57,7 +59,11 @@ impl Command for History {
                 } else {
                     let bytes =
                         if change.kind() == ChangeKind::Put { change.bytes.to_string() } else { "-".to_owned() };
-                    out.line(&columns(&change.version.to_string(), &time(change), kind_name(change), &bytes))?;
+                    let label = Some(change.label()).filter(|label| !label.is_empty()).unwrap_or("-");
+                    let author =
+                        change.author.as_ref().map_or_else(|| "-".to_owned(), |it| user_text(&it.id, &it.name));
+                    let rest = [bytes.as_str(), label, &author];
+                    out.line(&columns(&change.version.to_string(), &time(change), kind_name(change), rest, is_wide))?;
                 }
                 remaining = remaining.saturating_sub(1);
             }
@@ -70,8 +76,9 @@ impl Command for History {
 }
 
 /// The widths are fixed, so that each page can be printed as it arrives.
-fn columns(version: &str, time: &str, kind: &str, bytes: &str) -> String {
-    format!("{version:<18}  {time:<24}  {kind:<6}  {bytes}")
+fn columns(version: &str, time: &str, kind: &str, [bytes, label, author]: [&str; 3], is_wide: bool) -> String {
+    let rest = if is_wide { format!("{bytes:<10}  {label:<12}  {author}") } else { bytes.to_owned() };
+    format!("{version:<18}  {time:<24}  {kind:<6}  {rest}")
 }
 
 pub(crate) fn kind_name(change: &DocumentVersion) -> &'static str {
@@ -100,6 +107,15 @@ pub(crate) fn version_json(change: &DocumentVersion) -> Value {
     });
     if change.expired() {
         value["expired"] = json!(true);
+    }
+    if !change.label().is_empty() {
+        value["label"] = json!(change.label());
+    }
+    if let Some(author) = &change.author {
+        value["author"] = json!({ "id": author.id });
+        if !author.name.is_empty() {
+            value["author"]["name"] = json!(author.name);
+        }
     }
     if !change.media_type.is_empty() {
         value["mediaType"] = json!(change.media_type);

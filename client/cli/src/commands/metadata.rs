@@ -65,9 +65,9 @@ Examples:
 #[derive(clap::Args)]
 pub(crate) struct Document {
     /// Container name
-    container: String,
+    pub(super) container: String,
     /// Document name
-    name: String,
+    pub(super) name: String,
     /// Run in this transaction
     #[arg(long, value_name = "ID")]
     txn: Option<String>,
@@ -102,12 +102,39 @@ impl Command for Metadata {
     }
 }
 
+impl Document {
+    /// Returns the metadata after the change.
+    pub(super) async fn change(
+        &self,
+        client: &Client,
+        change: MetadataChange,
+    ) -> Result<BTreeMap<String, String>, CliError> {
+        let Self { container, name, txn } = self;
+        Ok(match txn {
+            None => client.set_metadata(container, name, change).await?,
+            Some(id) => {
+                in_transaction(client, id, client.resume(id).set_metadata(container, name, change).await).await?
+            }
+        })
+    }
+
+    pub(super) async fn read(&self, client: &Client) -> Result<BTreeMap<String, String>, CliError> {
+        let Self { container, name, txn } = self;
+        let found = match txn {
+            None => {
+                let found = client.get_document_with(container, name, ReadOptions::default()).await?;
+                tell_age(&found.read.unwrap_or_default());
+                found.metadata
+            }
+            Some(id) => in_transaction(client, id, client.resume(id).get(container, name).await).await?.metadata,
+        };
+        Ok(found.unwrap_or_default().values)
+    }
+}
+
 async fn change(out: &Out, client: &Client, document: &Document, change: MetadataChange) -> Result<Exit, CliError> {
-    let Document { container, name, txn } = document;
-    let values = match txn {
-        None => client.set_metadata(container, name, change).await?,
-        Some(id) => in_transaction(client, id, client.resume(id).set_metadata(container, name, change).await).await?,
-    };
+    let Document { container, name, .. } = document;
+    let values = document.change(client, change).await?;
     if out.json() {
         out.value("Metadata", &json!({ "container": container, "name": name, "values": values }))?;
     }
@@ -120,16 +147,8 @@ fn on_one_line(text: &str) -> String {
 }
 
 async fn get(out: &Out, client: &Client, document: &Document, key: Option<&str>) -> Result<Exit, CliError> {
-    let Document { container, name, txn } = document;
-    let found = match txn {
-        None => {
-            let found = client.get_document_with(container, name, ReadOptions::default()).await?;
-            tell_age(&found.read.unwrap_or_default());
-            found.metadata
-        }
-        Some(id) => in_transaction(client, id, client.resume(id).get(container, name).await).await?.metadata,
-    };
-    let mut values: BTreeMap<String, String> = found.unwrap_or_default().values;
+    let Document { container, name, .. } = document;
+    let mut values = document.read(client).await?;
     if let Some(key) = key {
         let Some(value) = values.remove(key) else {
             let why = format!("{container}/{name} has no metadata key {key:?}");

@@ -15,7 +15,7 @@ use phoenixmldb_client::violations::with_list;
 use phoenixmldb_client::{Client, ClientError, Code, PublicError};
 use phoenixmldb_import::{Dtds, Neighbors, by_extension, has_values};
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
-use phoenixmldb_types::{MediaType, shell};
+use phoenixmldb_types::{Label, MediaType, shell};
 use phoenixmldb_xdm::json::parse_document;
 use phoenixmldb_xdm::{ParseError, ParseOptions};
 use serde_json::json;
@@ -64,6 +64,9 @@ pub(crate) struct Put {
     /// Metadata entry; repeatable. Replaces all existing metadata
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     metadata: Vec<(String, String)>,
+    /// One of the container's labels, or - for none [default: the document keeps its label]
+    #[arg(long, value_parser = crate::values::label)]
+    label: Option<Label>,
 }
 
 impl Put {
@@ -135,6 +138,7 @@ impl Put {
         PutOptions {
             no_overwrite: self.no_overwrite,
             if_version: self.if_version,
+            label: self.label.as_ref().map(ToString::to_string),
             metadata: (!self.metadata.is_empty()).then_some(metadata),
         }
     }

@@ -18,10 +18,14 @@ pub(crate) enum Role {
 Examples:
   phoenixmldb-cluster role set clerk query,put:orders* get:prices
   phoenixmldb-cluster role set anonymous get query
+  phoenixmldb-cluster role set editor get,put:articles get,put:articles@embargo
 
 The permissions are get, put, delete, query, container, call, monitor, operate
 and admin. Append :NAME to restrict a grant to one container, or :PREFIX* to
 containers with that prefix. Otherwise the grant applies to all containers.
+
+A grant covers unlabeled documents. Append @LABEL to cover those with a label
+instead, or @* to cover all.
 
 call[:NAME|:PREFIX*] names endpoints instead of containers, as in call:shop.*
 for the resource functions of the application shop. It lets a user call
@@ -29,10 +33,10 @@ endpoints that run with their own role and are not public, and nothing else.")]
     Set {
         /// Role name; the role is created if it does not exist
         name: String,
-        /// Grants, as PERMISSION[,PERMISSION][:CONTAINER]; a role without grants allows nothing
+        /// Grants, as PERMISSION[,PERMISSION][:CONTAINER[@LABEL]]; a role without grants allows nothing
         grants: Vec<String>,
     },
-    /// Remove a role that is not assigned to any user
+    /// Remove a role that is not assigned to any user or group
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster role rm clerk

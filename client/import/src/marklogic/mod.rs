@@ -10,6 +10,8 @@
 
 mod sidecar;
 
+pub(crate) use sidecar::PERMISSIONS;
+
 use crate::archive::Entry;
 use crate::content::{beginning, whole};
 use crate::findings::Findings;

@@ -7,7 +7,8 @@ use phoenixmldb_xdm::serialize::xml::to_xml;
 use phoenixmldb_xdm::{Node, NodeKind, ParseOptions, parse_xml};
 use std::collections::{BTreeSet, HashMap};
 
-const PERMISSIONS: &str = "permissions, which are recorded as marklogic:permissions but do not restrict access";
+pub(crate) const PERMISSIONS: &str =
+    "permissions, which are recorded as marklogic:permissions, and restrict access only with --map-role";
 const QUALITY: &str = "quality, which is recorded as marklogic:quality but does not affect ranking";
 const VALUES: &str = "metadata values whose keys are not valid here, which were left out";
 
@@ -97,7 +98,10 @@ impl Sidecar {
                         .for_each(|name| sidecar.set(format!("collection:{}", name.string_value()), "true"));
                 }
                 "permissions" | "permissionsList" if elements(&section).next().is_some() => {
-                    sidecar.set("marklogic:permissions".to_owned(), &Vec::from_iter(permissions(&section)).join(","));
+                    sidecar.set(
+                        crate::labeling::PERMISSIONS_KEY.to_owned(),
+                        &Vec::from_iter(permissions(&section)).join(","),
+                    );
                     sidecar.unapplied.insert(PERMISSIONS);
                 }
                 "quality" if !matches!(text, "" | "0") => {
@@ -123,7 +127,8 @@ impl Sidecar {
     }
 
     fn set(&mut self, key: String, value: &str) {
-        let is_valid = phoenixmldb_types::Metadata::new([(key.clone(), String::new())]).is_ok();
+        let is_valid = key != phoenixmldb_types::label::LABEL_KEY
+            && phoenixmldb_types::Metadata::new([(key.clone(), String::new())]).is_ok();
         if is_valid && !self.metadata.contains_key(&key) {
             self.metadata.insert(key, value.to_owned());
         } else {

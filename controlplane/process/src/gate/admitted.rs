@@ -2,9 +2,10 @@
 
 use super::keys;
 use axum::http::HeaderValue;
-use phoenixmldb_access::{Call, Caller, EndpointCall, Grant, Permissions};
+use phoenixmldb_access::{Call, Caller, EndpointCall, Grant, Permission, Permissions};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_types::{Access, Code, Connection, ContainerName};
+use phoenixmldb_types::provider::provider_of;
+use phoenixmldb_types::{Access, Code, Connection, ContainerName, Label, Labels};
 use std::sync::Arc;
 
 /// A call, and the state of access control in which it was admitted.
@@ -20,8 +21,12 @@ pub(super) struct Admitted {
 }
 
 impl Admitted {
-    /// Whether the user has been removed or replaced, the API key removed, or the password changed.
+    /// Whether the user has been removed or replaced, the API key removed, or the password or the provider changed.
     pub(super) fn has_lost_credential(&self, now: &Access) -> bool {
+        if let Some(name) = self.call.caller.user.as_deref().and_then(provider_of) {
+            return self.access.providers.get(name).map(|it| &it.settings)
+                != now.providers.get(name).map(|it| &it.settings);
+        }
         let since_ms = |access: &Access| Some(access.users.get(self.call.caller.user.as_ref()?)?.since_ms);
         if since_ms(&self.access) != since_ms(now) {
             return true;
@@ -55,25 +60,40 @@ impl Admitted {
             let is_kept = |old: Grant| {
                 // The first user takes the admin permission from everybody else, which no transfer depends on.
                 let needed = if self.access.is_open() { self.call.needed } else { old.permissions() };
-                now.rights.has(needed) || now.rights.grants().any(|new| new == old)
+                now.rights.has(needed) && !old.names_labels() && !needed.has(Permission::Admin)
+                    || now.rights.grants().any(|new| new == old)
             };
             return !before.grants().all(is_kept);
         };
         let mut containers = names.iter().filter(|name| ContainerName::parse(name).is_ok());
-        containers
-            .any(|name| before.on(name).contains(self.call.needed) && !now.rights.on(name).contains(self.call.needed))
+        let needed = self.call.needed;
+        containers.any(|name| {
+            let is_denied = !now.rights.on(name).contains(needed);
+            before.on(name).contains(needed) && (is_denied || self.has_lost_label(name, now))
+        })
+    }
+
+    fn has_lost_label(&self, container: &str, now: &Caller) -> bool {
+        let labels = |caller: &Caller| caller.rights.labels(container, self.call.needed);
+        match (labels(&self.call.caller), labels(now)) {
+            (_, Labels::All) => false,
+            // The first user must not end the transfers of a cluster that has had no users.
+            (Labels::All, _) => !self.access.is_open(),
+            (Labels::Unlabeled, now) => !now.covers(&Label::NONE),
+            (Labels::Only(before), now) => !before.iter().all(|label| now.covers(label)),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use phoenixmldb_access::{Permission, Rights};
+    use phoenixmldb_access::Rights;
     use phoenixmldb_types::access::User;
 
     fn caller(grants: &[&str]) -> Caller {
         let rights = Rights::of(grants.iter().map(|grant| Grant::parse(grant).unwrap()));
-        Caller { user: Some("anna".to_owned()), rights }
+        Caller { user: Some("anna".to_owned()), token: None, rights }
     }
 
     #[test]

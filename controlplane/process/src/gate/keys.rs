@@ -29,6 +29,11 @@ pub(crate) fn new_key() -> (String, String, String) {
     (id, hash(&secret), key)
 }
 
+/// Whether a bearer value is meant as an API key, as opposed to a token.
+pub(super) fn is_key(value: &str) -> bool {
+    value.starts_with(BEGINNING)
+}
+
 /// The id and the secret of a key. `None`: the text is no key.
 pub(super) fn split(key: &str) -> Option<(&str, &str)> {
     key.strip_prefix(BEGINNING)?.split_once('_')

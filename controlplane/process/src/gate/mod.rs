@@ -20,11 +20,13 @@ mod rules;
 mod sign_in;
 mod standing;
 mod streams;
+mod tokens;
 
 use crate::audit::AuditLog;
 use crate::ports::http::is_grpc;
 use crate::security::node_security::NodeSecurity;
 use crate::security::proposed_hosts::ProposedHosts;
+use crate::security::provider_keys::ProviderKeys;
 use admitted::Admitted;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
@@ -38,7 +40,7 @@ use phoenixmldb_controller::link::Link;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::RefusedCall;
 use phoenixmldb_proto::local::Admission;
-use phoenixmldb_proto::problem::http_help;
+use phoenixmldb_proto::problem::{challenge, http_help};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::connection::Connection;
 use phoenixmldb_types::exposition::Family;
@@ -48,6 +50,7 @@ use standing::Standing;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// Longest name of a call in the audit log, in characters: the longest that exists has 70, and strangers choose the rest.
@@ -110,7 +113,7 @@ fn refuse(error: PublicError, is_grpc: bool) -> Response {
     let text = format!("{}\n{}\n", error.message, http_help(&error));
     match error.code {
         Code::Unauthenticated => {
-            let ask = [(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"phoenixmldb\""))];
+            let ask = [(header::WWW_AUTHENTICATE, challenge(&error))];
             (StatusCode::UNAUTHORIZED, ask, text).into_response()
         }
         Code::PermissionDenied => (StatusCode::FORBIDDEN, text).into_response(),
@@ -126,10 +129,13 @@ impl Gate {
         folder: &Path,
         security: Arc<NodeSecurity>,
         proposed_hosts: Arc<ProposedHosts>,
+        provider_keys: Arc<ProviderKeys>,
     ) -> Self {
         let (node, clock, rules) = (config.node_id.clone(), config.clock.clone(), Arc::new(config.callers.clone()));
-        let (log, sign_in) =
-            (AuditLog::new(folder, clock.clone()), Arc::new(SignIn::new(clock.clone(), rules.clone())));
+        let (log, sign_in) = (
+            AuditLog::new(folder, clock.clone()),
+            Arc::new(SignIn::new(clock.clone(), rules.clone(), Some(tokens::Tokens::new(provider_keys)))),
+        );
         let awaits_users = config.access.is_some();
         let (map, hosts) = (link.map(), Arc::new(Hosts::new(link, security.members.clone(), proposed_hosts)));
         Self { node, map, sign_in, hosts, clock, log, refused: Arc::default(), security, awaits_users, rules }
@@ -156,7 +162,8 @@ impl Gate {
             "phoenixmldb_access_age_seconds",
             "Time for which this node has been unable to receive changes to users, roles and API keys.",
         );
-        vec![checked, denied, lost.with(&[], self.log.lost_total()), callers, age.with(&[], silent_ms / 1_000)]
+        let own = [checked, denied, lost.with(&[], self.log.lost_total()), callers, age.with(&[], silent_ms / 1_000)];
+        own.into_iter().chain(self.sign_in.tokens.as_ref().map(|tokens| tokens.keys.family())).collect()
     }
 
     /// Completes the entry of a call that has ended. Counts and remembers it if it was refused because of its caller.
@@ -219,30 +226,42 @@ impl Gate {
         move |access| {
             let user = admitted.call.caller.user.as_deref().filter(|_| !access.is_open());
             let is_trusted = || admitted.by.as_ref().is_some_and(|by| hosts.standing(by) != Standing::Stranger);
-            let caller = if access.is_open() { Some(Caller::unrestricted()) } else { sign_in.present(access, user) };
+            let caller = if access.is_open() {
+                Some(Caller::unrestricted())
+            } else {
+                sign_in.present(access, &admitted.call.caller)
+            };
             caller.filter(|_| user.is_some() || is_trusted())
         }
     }
 
     /// Ready when a caller has other rights than now, or is not let in any more.
-    fn lost(&self, admitted: Arc<Admitted>) -> impl Future<Output = ()> + Send + use<> {
+    fn lost(&self, admitted: Arc<Admitted>) -> impl Future<Output = PublicError> + Send + use<> {
         let (present, mut map) = (self.present(admitted.clone()), self.map.clone());
-        async move {
+        let left_ms =
+            tokens::ends_ms(&admitted.call.caller).map(|ends_ms| ends_ms.saturating_sub(self.clock.wall_ms()));
+        let changed = async move {
             map.mark_changed();
             // The sender lives as long as the node.
             while map.changed().await.is_ok() {
                 let Some(access) = map.borrow_and_update().as_ref().map(|map| map.access.clone()) else { continue };
                 if admitted.has_lost_credential(&access) || present(&access).as_ref() != Some(&admitted.call.caller) {
-                    return;
+                    break;
                 }
             }
-        }
+            PublicError::new(Code::Unauthenticated, "the caller's permissions have changed")
+        };
+        let changed = tokio::time::timeout(left_ms.map_or(Duration::MAX, Duration::from_millis), changed);
+        async move { changed.await.unwrap_or_else(|_| tokens::expired()) }
     }
 
     /// Returns a function that says why a call must end, once it must.
     fn revocation(&self, admitted: Arc<Admitted>) -> impl Fn() -> Option<PublicError> + Send + Unpin + use<> {
-        let (present, map) = (self.present(admitted.clone()), self.map.clone());
+        let (present, map, clock) = (self.present(admitted.clone()), self.map.clone(), self.clock.clone());
         move || {
+            if tokens::ends_ms(&admitted.call.caller).is_some_and(|ends_ms| ends_ms <= clock.wall_ms()) {
+                return Some(tokens::expired());
+            }
             let access = map.borrow().as_ref()?.access.clone();
             if Arc::ptr_eq(&access, &admitted.access) {
                 return None;

@@ -92,6 +92,7 @@ impl Gate {
             Ok(call) => call,
             Err(error) => {
                 entry.user = login.and_then(claimed_name).unwrap_or_default();
+                entry.reason = error.get("token").map(|_| error.message.clone()).unwrap_or_default();
                 self.log.add(self.ended(entry, None, Some(error.code)));
                 return Err(error);
             }

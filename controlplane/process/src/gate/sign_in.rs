@@ -1,5 +1,5 @@
-//! Who a login belongs to: `authorization: Basic` with name and password, `authorization: Bearer` with a key, or the name in
-//! a certificate. A header wins over a certificate.
+//! Who a login belongs to: `authorization: Basic` with name and password, `authorization: Bearer` with a key or a token, or
+//! the name in a certificate. A header wins over a certificate.
 //!
 //! `Basic` is one call of `base64` here, which is less than the `headers` crate and its dependencies would add.
 
@@ -7,6 +7,7 @@ use super::delays::Delays;
 use super::keys;
 use super::passwords::Hashing;
 use super::remembered::{Fingerprint, Remembered};
+use super::tokens::Tokens;
 use axum::http::HeaderValue;
 use base64::Engine;
 use base64::alphabet::STANDARD;
@@ -53,6 +54,12 @@ impl Callers {
     }
 }
 
+/// The credentials in a header, by scheme.
+enum Header<'a> {
+    Basic(&'a str),
+    Bearer(&'a str),
+}
+
 /// Finds out who sends a request.
 pub(super) struct SignIn {
     clock: Arc<dyn Clock>,
@@ -63,6 +70,8 @@ pub(super) struct SignIn {
     remembered: Mutex<Remembered>,
     delays: Mutex<Delays>,
     hashing: Hashing,
+    /// `None` in tests of passwords and keys.
+    pub(super) tokens: Option<Tokens>,
     /// Passwords that were hashed and found right, and wrong.
     right: AtomicU64,
     wrong: AtomicU64,
@@ -94,8 +103,9 @@ pub(super) fn claimed_name(login: &HeaderValue) -> Option<String> {
 }
 
 impl SignIn {
-    pub(super) fn new(clock: Arc<dyn Clock>, rules: Arc<CallerRules>) -> Self {
+    pub(super) fn new(clock: Arc<dyn Clock>, rules: Arc<CallerRules>, tokens: Option<Tokens>) -> Self {
         Self {
+            tokens,
             clock,
             rules,
             secret: keys::random::<32>(),
@@ -113,8 +123,16 @@ impl SignIn {
         (self.right.load(Ordering::Relaxed), self.wrong.load(Ordering::Relaxed))
     }
 
-    /// A user with the rights of this moment. `None`: the user is gone, or callers without a login are refused.
-    pub(super) fn present(&self, access: &Arc<Access>, user: Option<&str>) -> Option<Arc<Caller>> {
+    /// A caller with the rights of this moment. `None`: the caller is no longer let in.
+    pub(super) fn present(&self, access: &Arc<Access>, caller: &Caller) -> Option<Arc<Caller>> {
+        match caller.token {
+            Some(_) => (!caller.roles(access).is_empty()).then(|| Arc::new(caller.under(access))),
+            None => self.local(access, caller.user.as_deref()),
+        }
+    }
+
+    /// `None`: the user is gone, or callers without a login are refused.
+    fn local(&self, access: &Arc<Access>, user: Option<&str>) -> Option<Arc<Caller>> {
         let is_let_in =
             user.map_or(!access.requires_login && !self.rules.require_auth, |user| access.users.contains_key(user));
         is_let_in.then(|| self.callers.lock().get(access, user))
@@ -131,41 +149,46 @@ impl SignIn {
         if access.is_open() {
             return Ok(Caller::unrestricted());
         }
-        let user = match login {
-            Some(login) => {
-                let login = login.to_str().unwrap_or_default();
-                Some(self.user_of_header(access, login, connection).await?)
+        let user = match login.map(|login| self.read_header(login, connection)).transpose()? {
+            Some(Header::Basic(value)) => Some(self.user_of_password(access, value, connection).await?),
+            Some(Header::Bearer(value)) => {
+                match self.tokens.as_ref().filter(|_| !keys::is_key(value) && !access.providers.is_empty()) {
+                    Some(tokens) => {
+                        return tokens.caller(access, value, self.fingerprint(value), self.clock.wall_ms()).await;
+                    }
+                    None => Some(self.user_of_key(access, value)?),
+                }
             }
             None => user_of_certificate(access, connection)?,
         };
-        let caller = self.present(access, user.as_deref());
+        let caller = self.local(access, user.as_deref());
         caller.ok_or_else(|| refuse("this cluster requires authentication", "phoenixmldb-cluster login"))
     }
 
-    async fn user_of_header(
+    fn read_header<'a>(
         &self,
-        access: &Access,
-        login: &str,
+        login: &'a HeaderValue,
         connection: Option<&Connection>,
-    ) -> Result<String, PublicError> {
+    ) -> Result<Header<'a>, PublicError> {
+        let login = login.to_str().unwrap_or_default();
         let (method, value) = login.trim().split_once(' ').unwrap_or((login, ""));
         let is_key = method.eq_ignore_ascii_case("bearer");
         if !is_key && !method.eq_ignore_ascii_case("basic") {
-            let how = "use Basic with base64-encoded name:password, or Bearer with an API key";
+            let how = "use Basic with base64-encoded name:password, or Bearer with an API key or a token";
             return Err(refuse("the authorization header is malformed", how));
         }
         let is_allowed = |by: &Connection| self.rules.allow_plain_passwords && by.is_near();
         if !connection.is_some_and(|by| by.is_private() || is_allowed(by)) {
-            let what = if is_key { "API key" } else { "password" };
+            let what = match is_key {
+                true if value.contains('.') => "token",
+                true => "API key",
+                false => "password",
+            };
             let message = format!("this {what} was sent over an unencrypted connection and may have been intercepted");
             let help = format!("change the {what}, and connect with TLS");
             return Err(refuse(message, help).with("needs", "tls"));
         }
-        if is_key {
-            self.user_of_key(access, value.trim())
-        } else {
-            self.user_of_password(access, value, connection).await
-        }
+        Ok(if is_key { Header::Bearer(value.trim()) } else { Header::Basic(value) })
     }
 
     fn user_of_key(&self, access: &Access, key: &str) -> Result<String, PublicError> {
@@ -175,6 +198,11 @@ impl SignIn {
             keys::is_equal(&keys::hash(secret), &known.hash.0) && !has_ended
         });
         let refused = || {
+            if !keys::is_key(key) && key.contains('.') {
+                let help = "an administrator can add one: phoenixmldb-cluster oidc add --help";
+                return refuse("this cluster has no identity provider, and accepts no tokens", help)
+                    .with("token", "issuer");
+            }
             refuse(
                 "this API key is invalid or has expired",
                 "ask an administrator to run: phoenixmldb-cluster key create",
@@ -304,7 +332,7 @@ mod tests {
     }
 
     fn sign_in(rules: CallerRules) -> SignIn {
-        SignIn::new(Arc::new(SystemClock), Arc::new(rules))
+        SignIn::new(Arc::new(SystemClock), Arc::new(rules), None)
     }
 
     #[tokio::test]

@@ -7,14 +7,13 @@ use axum::response::Response;
 use futures::future::BoxFuture;
 use hyper::body::{Frame, SizeHint};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_types::Code;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 struct Watched {
     body: Body,
-    /// Ready when the caller has lost a right.
-    lost: BoxFuture<'static, ()>,
+    /// Ready when the caller has lost a right. `None` after that.
+    lost: Option<BoxFuture<'static, PublicError>>,
 }
 
 impl hyper::body::Body for Watched {
@@ -22,9 +21,10 @@ impl hyper::body::Body for Watched {
     type Error = axum::Error;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        if self.lost.as_mut().poll(cx).is_ready() {
-            let error = PublicError::new(Code::Unauthenticated, "the caller's permissions have changed");
-            return Poll::Ready(Some(Err(axum::Error::new(tonic::Status::from(error)))));
+        let Some(lost) = &mut self.lost else { return Poll::Ready(None) };
+        if let Poll::Ready(error) = lost.as_mut().poll(cx) {
+            (self.lost, self.body) = (None, Body::empty());
+            return Poll::Ready(Some(last_frame(error)));
         }
         Pin::new(&mut self.body).poll_frame(cx)
     }
@@ -43,9 +43,9 @@ pub(super) fn is_endless(path: &str) -> bool {
     path.rsplit('/').next().is_some_and(|method| method.starts_with("Watch"))
 }
 
-/// The same answer, which breaks off when `lost` is ready.
-pub(super) fn until(lost: impl Future<Output = ()> + Send + 'static, answer: Response) -> Response {
-    answer.map(|body| Body::new(Watched { body, lost: Box::pin(lost) }))
+/// The same gRPC answer, which ends with the error of `lost` when that is ready.
+pub(super) fn until(lost: impl Future<Output = PublicError> + Send + 'static, answer: Response) -> Response {
+    answer.map(|body| Body::new(Watched { body, lost: Some(Box::pin(lost)) }))
 }
 
 /// Whether the request or the answer of a call is a document or a result that can take minutes to arrive.
@@ -85,6 +85,12 @@ impl<F: FnMut() -> Option<FrameResult> + Unpin> hyper::body::Body for Checked<F>
     }
 }
 
+/// The trailers with which a gRPC answer ends in an error.
+fn last_frame(error: PublicError) -> FrameResult {
+    let mut trailers = HeaderMap::new();
+    tonic::Status::from(error).add_header(&mut trailers).map(|()| Frame::trailers(trailers)).map_err(axum::Error::new)
+}
+
 /// The same request body, which fails as soon as `refusal` returns an error.
 pub(super) fn checked_request(body: Body, refusal: impl Fn() -> Option<PublicError> + Send + Unpin + 'static) -> Body {
     let interrupt = move || refusal().map(|error| Err(axum::Error::new(tonic::Status::from(error))));
@@ -93,11 +99,7 @@ pub(super) fn checked_request(body: Body, refusal: impl Fn() -> Option<PublicErr
 
 /// The same gRPC answer, which ends with the error of `refusal` as soon as there is one.
 pub(super) fn checked_answer(body: Body, refusal: impl Fn() -> Option<PublicError> + Send + Unpin + 'static) -> Body {
-    let interrupt = move || {
-        let status = tonic::Status::from(refusal()?);
-        let mut trailers = HeaderMap::new();
-        Some(status.add_header(&mut trailers).map(|()| Frame::trailers(trailers)).map_err(axum::Error::new))
-    };
+    let interrupt = move || refusal().map(last_frame);
     Body::new(Checked { body, interrupt: Some(interrupt) })
 }
 
@@ -153,17 +155,21 @@ pub(super) fn at_end(answer: Response, tell: impl FnOnce(Option<&HeaderMap>) + S
 mod tests {
     use super::*;
     use futures::StreamExt;
+    use http_body_util::BodyExt;
 
     #[tokio::test]
-    async fn an_answer_breaks_off_when_the_right_is_lost() {
+    async fn an_answer_ends_with_an_error_when_the_right_is_lost() {
         let (lose, lost) = tokio::sync::oneshot::channel::<()>();
         let endless =
             Body::from_stream(futures::stream::iter([Ok::<_, axum::Error>("one")]).chain(futures::stream::pending()));
-        let answer = until(async { drop(lost.await) }, Response::new(endless));
-        let mut data = answer.into_body().into_data_stream();
-        assert_eq!(data.next().await.unwrap().unwrap(), "one");
+        let answer = until(
+            async { PublicError::new(phoenixmldb_types::Code::Unauthenticated, format!("{:?}", lost.await)) },
+            Response::new(endless),
+        );
+        let mut body = answer.into_body();
+        assert_eq!(body.frame().await.unwrap().unwrap().into_data().unwrap(), "one");
         drop(lose);
-        assert!(data.next().await.unwrap().is_err());
+        assert_eq!(body.collect().await.unwrap().trailers().unwrap()["grpc-status"], "16");
         assert!(is_endless("/phoenixmldb.admin.v1.ClusterService/WatchCluster") && !is_endless("/a/GetDocument"));
     }
 }

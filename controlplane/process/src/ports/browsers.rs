@@ -15,12 +15,13 @@ use phoenixmldb_types::{Access, Code, Connection};
 use std::net::IpAddr;
 
 const EXPOSED_HEADERS: &str = "Accept-Ranges, Content-Range, ETag, Last-Modified, Link, Location, Retry-After, Phoenixml-Cluster, Phoenixml-Document, \
-                               Phoenixml-Metadata, Phoenixml-Metadata-Omitted, Phoenixml-Read-Timestamp, Phoenixml-Replayed, \
+                               Phoenixml-Label, Phoenixml-Metadata, Phoenixml-Metadata-Omitted, Phoenixml-Read-Timestamp, Phoenixml-Replayed, \
                                Phoenixml-Result-Omitted, Phoenixml-Schema-Warnings, Phoenixml-Stale-Ms, Phoenixml-Transform-Warnings";
 
 const ALLOWED_HEADERS: &str = "Accept, Authorization, Content-Digest, Content-Encoding, Content-Type, Idempotency-Key, If-Match, \
                                If-Modified-Since, If-Unmodified-Since, Prefer, \
-                               If-None-Match, Last-Event-ID, If-Range, Range, Phoenixml-Cluster, Phoenixml-Metadata, Phoenixml-Write-Id";
+                               If-None-Match, Last-Event-ID, If-Range, Range, Phoenixml-Cluster, Phoenixml-Label, Phoenixml-Metadata, \
+                               Phoenixml-Write-Id";
 
 fn text<'a>(request: &'a Request, name: &str) -> Option<&'a str> {
     // A value that is not ASCII must not count as absent.

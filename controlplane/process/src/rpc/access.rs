@@ -7,24 +7,30 @@ use super::{backups, exported_access};
 use crate::gate::keys::{new_key, random};
 use crate::gate::passwords::Hashing;
 use crate::limits::MAP_WAIT_MS_MAX;
+use crate::security::provider_keys::ProviderKeys;
 use crate::view::View;
-use phoenixmldb_access::{AccessError, Call, names, roles};
+use phoenixmldb_access::{AccessError, Call, Caller, Grant, names, roles};
+use phoenixmldb_oidc::{discovery, settings};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::access_service_server::AccessService;
 use phoenixmldb_proto::admin::{
     AddUserRequest, AddUserResponse, AllowHostsRequest, AllowHostsResponse, ChangePasswordRequest,
-    ChangePasswordResponse, CreateCertificateRequest, CreateCertificateResponse, CreateKeyRequest, CreateKeyResponse,
-    ExportAccessRequest, ExportAccessResponse, GetAuthoritiesRequest, GetAuthoritiesResponse, ImportAccessRequest,
-    ImportAccessResponse, KeyInfo, ListKeysRequest, ListKeysResponse, ListRolesRequest, ListRolesResponse,
-    ListUsersRequest, ListUsersResponse, RemoveKeyRequest, RemoveKeyResponse, RemoveRoleRequest, RemoveRoleResponse,
-    RemoveUserRequest, RemoveUserResponse, RequireLoginRequest, RequireLoginResponse, RoleInfo, SetRoleRequest,
-    SetRoleResponse, SetUserRequest, SetUserResponse, UserInfo, WhoAmIRequest, WhoAmIResponse,
+    ChangePasswordResponse, CheckTokenRequest, CheckTokenResponse, CreateCertificateRequest, CreateCertificateResponse,
+    CreateKeyRequest, CreateKeyResponse, ExportAccessRequest, ExportAccessResponse, GetAuthoritiesRequest,
+    GetAuthoritiesResponse, GetSignInRequest, GetSignInResponse, ImportAccessRequest, ImportAccessResponse, KeyInfo,
+    ListKeysRequest, ListKeysResponse, ListProvidersRequest, ListProvidersResponse, ListRolesRequest,
+    ListRolesResponse, ListUsersRequest, ListUsersResponse, MapGroupRequest, MapGroupResponse, ProviderInfo,
+    RemoveKeyRequest, RemoveKeyResponse, RemoveProviderRequest, RemoveProviderResponse, RemoveRoleRequest,
+    RemoveRoleResponse, RemoveUserRequest, RemoveUserResponse, RequireLoginRequest, RequireLoginResponse, RoleInfo,
+    SetProviderRequest, SetProviderResponse, SetRoleRequest, SetRoleResponse, SetUserRequest, SetUserResponse,
+    UserInfo, WhoAmIRequest, WhoAmIResponse,
 };
 use phoenixmldb_state::access::{changed, left_out};
-use phoenixmldb_state::{AccessChange, AccessRefusal, HostChange};
+use phoenixmldb_state::{AccessChange, AccessRefusal, HostChange, ProviderChange};
 use phoenixmldb_types::access::{Access, Hidden, Key};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::generation::COMPLETE_UPGRADE;
+use phoenixmldb_types::provider::provider_of;
 use phoenixmldb_types::{Code, Feature, Network, NodeName};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -35,6 +41,7 @@ pub(crate) struct AccessRpc {
     view: View,
     clock: Arc<dyn Clock>,
     hashing: Hashing,
+    provider_keys: Arc<ProviderKeys>,
 }
 
 fn invalid(error: &AccessError) -> PublicError {
@@ -53,9 +60,47 @@ fn role_names(roles: &[String]) -> Result<BTreeSet<String>, PublicError> {
     roles.iter().map(|role| name(role)).collect()
 }
 
+fn invalid_provider(why: String) -> PublicError {
+    PublicError::new(Code::InvalidArgument, why).help("phoenixmldb-cluster oidc add --help")
+}
+
+fn names_labels<'a>(grants: impl IntoIterator<Item = &'a String>) -> bool {
+    grants.into_iter().any(|grant| Grant::parse(grant).is_ok_and(|grant| grant.names_labels()))
+}
+
+fn identity(access: &Access, caller: &Caller) -> WhoAmIResponse {
+    let token = caller.token.as_deref().cloned().unwrap_or_default();
+    WhoAmIResponse {
+        user: caller.user.clone().unwrap_or_default(),
+        roles: if access.is_open() { Vec::new() } else { Vec::from_iter(caller.roles(access)) },
+        grants: caller.rights.grants().map(|grant| grant.to_string()).collect(),
+        open: access.is_open(),
+        login_required: access.requires_login,
+        name: token.name,
+        groups: Vec::from_iter(token.groups),
+    }
+}
+
 impl AccessRpc {
-    pub(crate) fn new(view: View, clock: Arc<dyn Clock>) -> Self {
-        Self { view, clock, hashing: Hashing::default() }
+    pub(crate) fn new(view: View, clock: Arc<dyn Clock>, provider_keys: Arc<ProviderKeys>) -> Self {
+        Self { view, clock, hashing: Hashing::default(), provider_keys }
+    }
+
+    /// Refuses a change that a controller of the previous release could not decode, or would apply differently.
+    fn require(&self, feature: Feature) -> Result<(), PublicError> {
+        if self.view.known_map()?.generation < feature.generation() {
+            return Err(PublicError::new(Code::Refused, feature.refusal()).help(COMPLETE_UPGRADE));
+        }
+        Ok(())
+    }
+
+    /// The normal name of a provider that exists.
+    fn provider(&self, given: &str) -> Result<String, PublicError> {
+        let name = given.trim().to_lowercase();
+        match self.access()?.providers.contains_key(&name) {
+            true => Ok(name),
+            false => Err(refused(&AccessRefusal::ProviderNotFound(name))),
+        }
     }
 
     fn access(&self) -> Result<Arc<Access>, PublicError> {
@@ -90,15 +135,7 @@ impl AccessService for AccessRpc {
         let caller = request.extensions().get::<Call>().map(|call| call.caller.clone());
         let caller =
             caller.ok_or_else(|| PublicError::new(Code::Internal, "the request has not been authenticated"))?;
-        let user = caller.user.clone().unwrap_or_default();
-        let roles = match access.users.get(&user) {
-            Some(user) => user.roles.iter().cloned().collect(),
-            None if access.is_open() => Vec::new(),
-            None => vec![roles::ANONYMOUS.to_owned()],
-        };
-        let grants = caller.rights.grants().map(|grant| grant.to_string()).collect();
-        let (open, login_required) = (access.is_open(), access.requires_login);
-        Ok(Response::new(WhoAmIResponse { user, roles, grants, open, login_required }))
+        Ok(Response::new(identity(&access, &caller)))
     }
 
     async fn change_password(
@@ -190,6 +227,9 @@ impl AccessService for AccessRpc {
 
     async fn set_role(&self, request: Request<SetRoleRequest>) -> Result<Response<SetRoleResponse>, Status> {
         let SetRoleRequest { name: given, grants } = request.get_ref();
+        if names_labels(grants) {
+            self.require(Feature::Labels)?;
+        }
         let change = AccessChange::SetRole { name: name(given)?, grants: grants.clone() };
         let missing_nodes = self.change(&request, change).await?;
         Ok(Response::new(SetRoleResponse { missing_nodes }))
@@ -270,12 +310,7 @@ impl AccessService for AccessRpc {
         if parsed.is_empty() {
             return Err(invalid("at least one address or network is required".to_owned()).into());
         }
-        // A control leader of the previous release could not even decode the change.
-        if self.view.known_map()?.generation < Feature::SecureDefaults.generation() {
-            return Err(PublicError::new(Code::Refused, Feature::SecureDefaults.refusal())
-                .help(COMPLETE_UPGRADE)
-                .into());
-        }
+        self.require(Feature::SecureDefaults)?;
         if let Some(call) = request.extensions().get::<Call>() {
             parsed.iter().for_each(|network| call.note(&network.to_string()));
         }
@@ -308,6 +343,12 @@ impl AccessService for AccessRpc {
         if exported_access::has_hashes(&backup) {
             check_encrypted(&request)?;
         }
+        if names_labels(backup.roles.values().flatten()) {
+            self.require(Feature::Labels)?;
+        }
+        if !backup.providers.is_empty() || !backup.former_issuers.is_empty() {
+            self.require(Feature::Providers)?;
+        }
         let left_out: Vec<String> = left_out(&before, &backup).into_iter().cloned().collect();
         let users = u32::try_from(backup.users.len() - left_out.len()).unwrap_or(u32::MAX);
         let change = AccessChange::Import { access: Access { transaction_key: Hidden(random::<32>()), ..backup } };
@@ -324,6 +365,89 @@ impl AccessService for AccessRpc {
             self.view.client.mark_restore(&finish.mark.unwrap_or_default(), Some(finish.restored_timestamp)).await?;
         }
         Ok(Response::new(ImportAccessResponse { missing_nodes, users, left_out, finished }))
+    }
+
+    async fn list_providers(
+        &self,
+        _: Request<ListProvidersRequest>,
+    ) -> Result<Response<ListProvidersResponse>, Status> {
+        let providers =
+            self.access()?.providers.iter().map(|(name, provider)| ProviderInfo::new(name, provider)).collect();
+        Ok(Response::new(ListProvidersResponse { providers }))
+    }
+
+    async fn set_provider(
+        &self,
+        request: Request<SetProviderRequest>,
+    ) -> Result<Response<SetProviderResponse>, Status> {
+        self.require(Feature::Providers)?;
+        let SetProviderRequest { name, settings } = request.get_ref().clone();
+        let name = names::name(&name)
+            .map_err(|error| invalid_provider(error.to_string().replace("user or role", "provider")))?;
+        let settings = settings::complete(settings.unwrap_or_default().into()).map_err(invalid_provider)?;
+        let set = |discovery| AccessChange::Provider {
+            name: name.clone(),
+            change: ProviderChange::Set(Box::new((settings.clone(), discovery))),
+        };
+        // Only an administrator may make a node send a request, and a cluster without users has none.
+        changed(&*self.access()?, &set(Default::default()), 0)
+            .map_err(|refusal| phoenixmldb_controller::controller::refused(&refusal))?;
+        let discovery = discovery::discover(&settings).await.map_err(|error| {
+            PublicError::new(Code::Refused, error.0)
+                .help("check the issuer, that every node can reach it, and that its CA is trusted")
+        })?;
+        Ok(Response::new(SetProviderResponse { missing_nodes: self.change(&request, set(discovery)).await? }))
+    }
+
+    async fn remove_provider(
+        &self,
+        request: Request<RemoveProviderRequest>,
+    ) -> Result<Response<RemoveProviderResponse>, Status> {
+        let change =
+            AccessChange::Provider { name: self.provider(&request.get_ref().name)?, change: ProviderChange::Remove };
+        Ok(Response::new(RemoveProviderResponse { missing_nodes: self.change(&request, change).await? }))
+    }
+
+    async fn map_group(&self, request: Request<MapGroupRequest>) -> Result<Response<MapGroupResponse>, Status> {
+        let MapGroupRequest { provider, group, roles } = request.get_ref();
+        let (name, roles) = (self.provider(provider)?, role_names(roles)?);
+        let invalid = |why: String| invalid_provider(why).help("phoenixmldb-cluster oidc ls");
+        settings::check_text("a group", group).map_err(invalid)?;
+        // A misspelled group must not look as if it had lost its roles.
+        let is_mapped = self.access()?.providers.get(&name).is_some_and(|it| it.mappings.contains_key(group));
+        if group.is_empty() || roles.is_empty() && !is_mapped {
+            return Err(invalid(format!("identity provider {name} has no group {group:?}")).into());
+        }
+        let change = AccessChange::Provider { name, change: ProviderChange::Map { group: group.clone(), roles } };
+        Ok(Response::new(MapGroupResponse { missing_nodes: self.change(&request, change).await? }))
+    }
+
+    async fn check_token(&self, request: Request<CheckTokenRequest>) -> Result<Response<CheckTokenResponse>, Status> {
+        check_encrypted(&request)?;
+        let CheckTokenRequest { token, provider } = request.get_ref();
+        let expected = (!provider.is_empty()).then(|| self.provider(provider)).transpose()?;
+        let access = self.access()?;
+        let rejected =
+            |reason: String, help: String| CheckTokenResponse { reason, help, ..CheckTokenResponse::default() };
+        Ok(Response::new(match self.provider_keys.verify(token.trim(), &access).await {
+            Ok(caller) => match provider_of(caller.shown())
+                .filter(|found| expected.as_deref().is_some_and(|name| name != *found))
+            {
+                Some(other) => {
+                    rejected(format!("the token is from provider {other}"), format!("check it against {other}"))
+                }
+                None => CheckTokenResponse {
+                    accepted: true,
+                    caller: Some(identity(&access, &caller)),
+                    ..CheckTokenResponse::default()
+                },
+            },
+            Err(rejection) => rejected(rejection.to_string(), rejection.help()),
+        }))
+    }
+
+    async fn get_sign_in(&self, _: Request<GetSignInRequest>) -> Result<Response<GetSignInResponse>, Status> {
+        Ok(Response::new(GetSignInResponse::from(&*self.access()?)))
     }
 
     async fn get_authorities(

@@ -400,7 +400,7 @@ impl ClusterService for AdminRpc {
         request: Request<RecordBackupRequest>,
     ) -> Result<Response<RecordBackupResponse>, Status> {
         let map = self.view.known_map()?;
-        let containers = map.containers.iter().map(|container| container.name.as_str());
+        let containers = map.containers.iter().map(|container| (container.name.as_str(), &*container.labels));
         backups::check_may_record(&backups::admitted(&request)?.caller, containers)?;
         let backup = request.into_inner().backup.unwrap_or_default();
         self.view.client.record_backup(backup.at_ms, backup.documents, backup.bytes).await?;

@@ -3,7 +3,8 @@
 use crate::gate::denied;
 use phoenixmldb_access::{Call, Caller, Permission, Permissions};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_types::Code;
+use phoenixmldb_types::{Code, Label};
+use std::collections::BTreeSet;
 use tonic::Request;
 
 /// The call that the gate has admitted.
@@ -15,10 +16,11 @@ pub(super) fn admitted<T>(request: &Request<T>) -> Result<&Call, PublicError> {
 /// Operators may record a backup, and so may whoever can take one of all these containers.
 pub(super) fn check_may_record<'a>(
     caller: &Caller,
-    mut containers: impl Iterator<Item = &'a str>,
+    mut containers: impl Iterator<Item = (&'a str, &'a BTreeSet<Label>)>,
 ) -> Result<(), PublicError> {
     let may_take = caller.rights.has(Permissions::of(&[Permission::Monitor]))
-        && containers.all(|container| caller.rights.on(container).has(Permission::Get));
+        && containers
+            .all(|(name, labels)| caller.check_labels(name, labels, Permissions::of(&[Permission::Get])).is_ok());
     if may_take {
         return Ok(());
     }
@@ -40,15 +42,21 @@ mod tests {
     #[test]
     fn whoever_may_take_a_backup_may_record_it() {
         for (grants, may) in [
-            (&["monitor", "get"][..], true),
-            (&["monitor", "get:orders", "get:salaries"], true),
+            (&["monitor", "get:*@*"][..], true),
+            (&["monitor", "get", "get:salaries@board"], true),
+            (&["monitor", "get"], false),
             (&["operate"], true),
             (&["monitor", "get:orders"], false),
             (&["get"], false),
         ] {
             let rights = Rights::of(grants.iter().map(|grant| Grant::parse(grant).unwrap()));
-            let caller = Caller { user: Some("otto".to_owned()), rights };
-            assert_eq!(check_may_record(&caller, ["orders", "salaries"].into_iter()).is_ok(), may, "{grants:?}");
+            let caller = Caller { user: Some("otto".to_owned()), token: None, rights };
+            let labels = [BTreeSet::new(), [Label::parse("board").unwrap()].into()];
+            assert_eq!(
+                check_may_record(&caller, ["orders", "salaries"].into_iter().zip(&labels)).is_ok(),
+                may,
+                "{grants:?}"
+            );
         }
     }
 }

@@ -3,6 +3,7 @@
 use crate::gate::passwords::is_hash;
 use crate::limits::EXPORTED_ACCESS_BYTES_MAX;
 use phoenixmldb_access::{Caller, Permission, Permissions, names, roles};
+use phoenixmldb_oidc::settings;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::ClusterSetting;
 use phoenixmldb_state::settings::shown;
@@ -24,6 +25,8 @@ pub(super) fn visible_to(caller: &Caller, access: &Access) -> Access {
     if caller.user.is_none() || !caller.rights.has(Permissions::of(&[Permission::Get])) {
         visible.users.clear();
         visible.keys.clear();
+        visible.providers.clear();
+        visible.former_issuers.clear();
         visible.roles.retain(|name, _| name == roles::ANONYMOUS);
     }
     visible
@@ -74,7 +77,12 @@ pub(super) fn read(text: &[u8]) -> Result<Access, PublicError> {
     // The message of the library could repeat a hash.
     let access: Access =
         serde_json::from_slice(text).map_err(|error| wrong(format!("parse error at column {}", error.column())))?;
-    let mut all = access.users.keys().chain(access.roles.keys());
+    let mut all = access
+        .users
+        .keys()
+        .chain(access.roles.keys())
+        .chain(access.providers.keys())
+        .chain(access.former_issuers.keys());
     if let Some(name) = all.find(|name| names::name(name).ok().as_ref() != Some(name)) {
         return Err(wrong(format!("{name:?} is not a valid user or role name")));
     }
@@ -82,6 +90,12 @@ pub(super) fn read(text: &[u8]) -> Result<Access, PublicError> {
         access.users.iter().find(|(_, user)| user.password.as_ref().is_some_and(|hash| !is_hash(&hash.0)))
     {
         return Err(wrong(format!("the password of {name} is not a hash")));
+    }
+    for (name, provider) in &access.providers {
+        let groups = provider.mappings.keys().try_for_each(|group| settings::check_text("a group", group));
+        groups
+            .and_then(|()| settings::complete(provider.settings.clone()))
+            .map_err(|why| wrong(format!("identity provider {name}: {why}")))?;
     }
     let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let is_key =
@@ -112,7 +126,7 @@ mod tests {
             (None, &["monitor", "get"], [0, 0, 0, 1]),
         ] {
             let rights = Rights::of(grants.iter().map(|grant| Grant::parse(grant).unwrap()));
-            let seen = visible_to(&Caller { user: user.map(str::to_owned), rights }, &access);
+            let seen = visible_to(&Caller { user: user.map(str::to_owned), token: None, rights }, &access);
             let passwords = seen.users.values().filter(|user| user.password.is_some()).count();
             assert_eq!([passwords, seen.users.len(), seen.keys.len(), seen.roles.len()], expected, "{user:?}");
             assert!(seen.requires_login && seen.roles.contains_key("anonymous"));

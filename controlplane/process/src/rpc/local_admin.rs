@@ -6,7 +6,7 @@ use phoenixmldb_proto::admin::access_service_server::AccessService;
 use phoenixmldb_proto::admin::cluster_service_server::ClusterService;
 use phoenixmldb_proto::admin::{
     GetClusterRequest, GetClusterResponse, GetTopologyRequest, GetTopologyResponse, ListEventsRequest,
-    ListEventsResponse, WhoAmIRequest, WhoAmIResponse,
+    ListEventsResponse,
 };
 use phoenixmldb_proto::local::{AdminServices, Answer};
 use std::sync::Arc;
@@ -18,8 +18,8 @@ pub(crate) struct LocalAdmin {
 }
 
 impl AdminServices for LocalAdmin {
-    fn who_am_i(&self, request: Request<WhoAmIRequest>) -> Answer<'_, WhoAmIResponse> {
-        self.access.who_am_i(request)
+    fn access(&self) -> Arc<dyn AccessService> {
+        self.access.clone()
     }
 
     fn get_cluster(&self, request: Request<GetClusterRequest>) -> Answer<'_, GetClusterResponse> {

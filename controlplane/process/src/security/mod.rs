@@ -16,6 +16,7 @@ pub(crate) mod given_users;
 pub(crate) mod member_hosts;
 pub mod node_security;
 pub(crate) mod proposed_hosts;
+pub(crate) mod provider_keys;
 pub(crate) mod secure_with;
 pub mod signer;
 pub(crate) mod tls_folder;

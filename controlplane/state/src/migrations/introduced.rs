@@ -50,6 +50,8 @@ impl Command {
             | Self::UpdateContainer { at: Some(_), .. }
             | Self::UndeleteContainer { .. }
             | Self::PurgeContainers { .. } => In(13),
+            Self::AddLabels { .. } => With(Feature::Labels),
+            Self::ChangeAccess { change: AccessChange::Provider { .. }, .. } => With(Feature::Providers),
             Self::CreateContainer { shard_key_path: Some(path), .. } if path.has_wildcards() => {
                 With(Feature::WildcardSteps)
             }

@@ -13,6 +13,7 @@ use crate::limits::{BACKGROUND_BATCH_BYTES_MIN, BATCH_COPIES_MAX, BATCH_ENCODED_
 use crate::shards::splits::Doubt;
 use crate::value_directories::budget::EntryBudget;
 use futures::future::try_join_all;
+use phoenixmldb_access::Permission;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::Stored;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
@@ -22,7 +23,7 @@ use phoenixmldb_shard::{Change, Outcome, Precondition, Refusal, SessionStamp, Sh
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::{BATCH_BYTES_MAX, BATCH_DOCUMENTS_MAX, TRANSACTION_BYTES_MAX};
 use phoenixmldb_types::{
-    ContainerName, DocumentName, MapContainer, MediaType, Metadata, ShardId, Timestamp, Violation, boxed,
+    ContainerName, DocumentName, Label, MapContainer, MediaType, Metadata, ShardId, Timestamp, Violation, boxed,
 };
 use phoenixmldb_xdm::ParseOptions;
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +40,8 @@ pub struct NewDocument<'a> {
     pub media_type: Option<MediaType>,
     /// `None` keeps the document's metadata.
     pub metadata: Option<Metadata>,
+    /// `None` keeps its label, unless the metadata has one.
+    pub label: Option<Label>,
 }
 
 /// What has become of a document of a batch.
@@ -63,7 +66,11 @@ fn fingerprint(kind: &'static str, container: &str, documents: &[NewDocument<'_>
     let mut fingerprint = Fingerprint::of(kind);
     fingerprint.field(container);
     for document in documents {
-        fingerprint.field(document.name).metadata(document.metadata.as_ref()).field(document.content);
+        fingerprint
+            .field(document.name)
+            .metadata(document.metadata.as_ref())
+            .field(document.content)
+            .label(document.label.as_ref());
         if let Some(media_type) = &document.media_type {
             fingerprint.flag(true).field(media_type.as_str());
         }
@@ -212,13 +219,13 @@ impl Coordinator {
         let (mut names, mut contents) = (Vec::new(), Vec::new());
         let validation = self.validation(container, deadline).await?;
         for ((place, name), mut encoded) in named.into_iter().zip(encoded) {
-            let NewDocument { content, metadata, .. } = &documents[place];
+            let NewDocument { content, metadata, label, .. } = &documents[place];
             let is_incomplete = needs_dtd(&encoded);
             if is_incomplete && let Some(text) = validation.with_dtd_applied(content) {
                 encoded =
                     encode_document_with(DocumentRef { container, name: &name }, &text, metadata.as_ref(), &options);
             }
-            match encoded {
+            match encoded.and_then(|encoded| self.labeled(container, encoded, label.as_ref())) {
                 Ok(encoded) => {
                     names.push((place, name));
                     contents.push((encoded, (!is_incomplete).then_some(*content)));
@@ -295,10 +302,12 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<Vec<Written>, CoordinatorError> {
         let mut changes = Vec::with_capacity(infos.len());
+        let visible = &self.visibility(container);
         for (_, DocumentInfo { stored: Stored { name, .. }, .. }) in infos {
             let hash = DocumentRef { container, name }.name_hash();
             let read_as = |read| {
-                let request = ReadRequest { container: container.id, name, read, content: ContentWanted::Nothing };
+                let request =
+                    ReadRequest { container: container.id, visible, name, read, content: ContentWanted::Nothing };
                 self.read_stored(hash, request, deadline)
             };
             // A write can be retried for longer than its versions are kept.
@@ -325,16 +334,7 @@ impl Coordinator {
         let mut infos = Vec::with_capacity(all.len());
         for Prepared { place, name, encoded, warnings } in all {
             let shard = self.router().locate_document(container, &name, &encoded)?.id;
-            let stored = Stored {
-                name: name.clone(),
-                version: Timestamp::ZERO,
-                created: Timestamp::ZERO,
-                bytes: encoded.text_bytes,
-                nodes: encoded.nodes,
-                content_hash: encoded.content_hash,
-                placed_by: encoded.placement.map(|placement| placement.hash),
-                media_type: encoded.media_type.clone(),
-            };
+            let stored = Stored::uncommitted(name.clone(), &encoded);
             infos.push((
                 place,
                 DocumentInfo { container: container.name.clone(), container_id: container.id, stored, shard, warnings },
@@ -345,7 +345,13 @@ impl Coordinator {
         let Some((_, first)) = infos.first() else { return Ok(Vec::new()) };
         let name_hash = DocumentRef { container, name: &first.stored.name }.name_hash();
         let stamp = self.current_stamp(stamp, first_placement.map_or(name_hash, |to| to.hash), deadline).await?;
-        let write = |name| SingleWrite { document: DocumentRef { container, name }, precondition, stamp };
+        let write = |name| SingleWrite {
+            document: DocumentRef { container, name },
+            precondition,
+            stamp,
+            coordinator: self,
+            needed: Permission::Put,
+        };
         let first = write(&first.stored.name);
         let mut results = Vec::with_capacity(infos.len());
         let mut violations = Violations::new();
@@ -358,7 +364,13 @@ impl Coordinator {
                 outcome
             }
             false => {
-                let put = |(name, encoded)| WriteOp { name, precondition, change: Change::Put(encoded) };
+                let actor = first.actor();
+                let put = |(name, encoded)| WriteOp {
+                    name,
+                    precondition,
+                    change: Change::Put(encoded),
+                    actor: actor.clone(),
+                };
                 let mut command = ShardCommand::Write {
                     epoch: Default::default(),
                     container: container.id,

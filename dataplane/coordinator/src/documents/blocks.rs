@@ -99,6 +99,7 @@ impl Coordinator {
         document: EncodedDocument,
         deadline: Instant,
     ) -> Result<EncodedDocument, CoordinatorError> {
+        let document = document.with_label_from_metadata();
         let values = ValueCollector::new(container, document.metadata.as_ref());
         let postings = self.fetched_postings(values, info, &document, deadline).await?;
         // Stored content is not validated again. Uncommitted content keeps the revision that it was validated under.

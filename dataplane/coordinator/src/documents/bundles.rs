@@ -77,9 +77,12 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<(), CoordinatorError> {
         let container = &store_of(container);
+        // Setting schemas needs no permission on documents.
+        let (coordinator, needed) =
+            (&self.for_call(&phoenixmldb_access::Call::unrestricted()), crate::change::permission_for(&change));
         for name in &names(stored_as) {
             let document = DocumentRef { container, name };
-            let write = SingleWrite { document, precondition: Precondition::Any, stamp: None };
+            let write = SingleWrite { document, precondition: Precondition::Any, stamp: None, coordinator, needed };
             self.write_document(write, change.clone(), deadline).await?;
         }
         Ok(())

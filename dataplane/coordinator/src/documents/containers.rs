@@ -204,6 +204,7 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<Vec<(u64, u64)>, CoordinatorError> {
         let deadline = Instant::now() + limit;
+        self.check_all_labels(container)?;
         let id = container.id;
         let indexes: &Vec<IndexKey> = &container.all_indexes().iter().map(|index| index.key).collect();
         let request = &CountUnindexed { container: id, indexes: indexes.clone() };
@@ -224,6 +225,7 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<Vec<(ShardId, ContainerStatistics)>, CoordinatorError> {
         let deadline = Instant::now() + limit;
+        self.check_all_labels(container)?;
         let request = &MeasureContainer(container.id);
         let scan = |shard| self.call_leader(shard, request, deadline);
         self.ask_every_shard(STATISTICS_SCANS_MAX, scan).await
@@ -234,6 +236,7 @@ impl Coordinator {
     pub async fn digest(&self, name: &str, at: Timestamp, limit: Duration) -> Result<Digest, CoordinatorError> {
         let deadline = Instant::now() + limit;
         let container = self.find_container(&ContainerName::parse(name)?).await?;
+        self.check_all_labels(&container)?;
         self.check_given_timestamp(at.0, ReadConsistency::Strong, limit).await?;
         self.clone().with_given_timestamp(Some(at.0)).check_snapshot(&container, Read::At(at), None)?;
         let id = container.id;
@@ -301,7 +304,7 @@ impl Coordinator {
         let deadline = Instant::now() + limit;
         let count = |container: MapContainer| async move {
             let id = container.id;
-            let request = &CountDocuments { container: id, is_deleted: false };
+            let request = &CountDocuments { container: id, visible: self.visibility(&container), is_deleted: false };
             let count = |shard| self.call_leader(shard, request, deadline);
             let counts = self.ask_shards_of(id, QUICK_FAN_OUT_MAX, count).await?;
             let total = counts.iter().fold((0, 0), |(documents, bytes), (_, (d, b))| (documents + d, bytes + b));

@@ -10,6 +10,7 @@ use phoenixmldb_protocol::transport::{PageRequest, Read};
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::erasure::{DROPPED_CONTAINERS, ErasureCommand};
 use phoenixmldb_shard::purge::Purge;
+use phoenixmldb_types::Visibility;
 use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
 use phoenixmldb_types::{
     Code, ContainerId, ContainerName, ControlRequest, DeletedContainer, DocumentName, MapContainer, boxed,
@@ -87,8 +88,10 @@ impl Coordinator {
             return Ok(0);
         }
         let deleted = self.deleted_containers().await?;
-        let deletions: Vec<u64> =
-            deleted.iter().filter(|one| one.container.name == name).map(|one| one.map_version).collect();
+        let named = deleted.iter().filter(|one| one.container.name == name);
+        let deletions: Vec<u64> = named
+            .map(|one| self.check_all_labels(&one.container).map(|()| one.map_version))
+            .collect::<Result<_, _>>()?;
         let purged = deletions.len();
         if purged > 0 {
             self.control().call(ControlRequest::Purge(deletions)).await?;
@@ -109,7 +112,10 @@ impl Coordinator {
         self.control().refresh().await?;
         let deleted = self.router().map()?.deleted.containers.iter().find(|one| one.container.id == id).cloned();
         let Some(deleted) = deleted else { return Ok(None) };
-        Ok(self.call().sees(deleted.container.name.as_str())?.then_some(deleted))
+        if !self.call().sees(deleted.container.name.as_str())? {
+            return Ok(None);
+        }
+        self.check_all_labels(&deleted.container).map(|()| Some(deleted))
     }
 
     /// The number of documents in a deleted container, and the bytes of their texts.
@@ -121,7 +127,7 @@ impl Coordinator {
     ) -> Result<(u64, u64), CoordinatorError> {
         let deadline = Instant::now() + limit;
         self.deleted_container(id).await?.ok_or_else(|| not_retained(id))?;
-        let request = &CountDocuments { container: id, is_deleted: true };
+        let request = &CountDocuments { container: id, visible: Visibility::ALL, is_deleted: true };
         let count = |shard| self.call_leader(shard, request, deadline);
         let counts = self.ask_every_shard(FAN_OUT_MAX, count).await?;
         Ok(counts.iter().fold((0, 0), |total, (_, shard)| (total.0 + shard.0, total.1 + shard.1)))
@@ -180,6 +186,7 @@ impl Coordinator {
         for prefix in prefixes {
             let first = PageRequest {
                 container: purge.container,
+                visible: &Visibility::ALL,
                 prefix,
                 delimiter: "",
                 after: None,

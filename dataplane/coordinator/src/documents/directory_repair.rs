@@ -84,6 +84,7 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<DirectoryPage, CoordinatorError> {
         let container = &self.seeing_restores().find_container(&ContainerName::parse(container)?).await?;
+        self.check_all_labels(container)?;
         let deadline = Instant::now() + limit;
         let (pass, after) = parse_token(token)?;
         if pass == VALUES {
@@ -127,6 +128,7 @@ impl Coordinator {
     ) -> Result<DirectoryPage, CoordinatorError> {
         let deadline = Instant::now() + limit;
         let container = &self.seeing_restores().find_container(&ContainerName::parse(container)?).await?;
+        self.check_all_labels(container)?;
         let (pass, after) = parse_token(token)?;
         if pass == VALUES {
             return self.check_values(container, after, true, deadline).await;
@@ -154,6 +156,7 @@ impl Coordinator {
         let after = Some(after).filter(|after| !after.is_empty());
         let request = PageRequest {
             container: id,
+            visible: &phoenixmldb_types::Visibility::ALL,
             prefix: "",
             delimiter: "",
             after,

@@ -26,12 +26,13 @@ use crate::limits::FAN_OUT_MAX;
 use crate::shards::splits::follow_splits;
 use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
+use phoenixmldb_access::Permissions;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest, Stored};
 use phoenixmldb_shard::{Change, Outcome, Precondition, Refusal, Written};
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::limits::BATCH_BYTES_MAX;
-use phoenixmldb_types::{DocumentName, MapContainer, Timestamp};
+use phoenixmldb_types::{DocumentName, MapContainer, Timestamp, Visibility};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
@@ -112,9 +113,9 @@ impl Coordinator {
             (Precondition::Present, None) => Some(Refusal::NotFound(name.clone())),
             (Precondition::Version(_), None) => Some(Refusal::Version(name.clone(), Timestamp::ZERO)),
             (Precondition::Version(expected), Some(entry)) => {
-                let container = write.document.container.id;
+                let (container, visible) = (write.document.container.id, &self.visibility(write.document.container));
                 let request =
-                    ReadRequest { container, name, read: Read::At(start_ts), content: ContentWanted::Nothing };
+                    ReadRequest { container, visible, name, read: Read::At(start_ts), content: ContentWanted::Nothing };
                 let (found, ..) = self.read_stored(entry.hash, request, deadline).await?;
                 let actual = found.map_or(Timestamp::ZERO, |(stored, _)| stored.version);
                 (actual != expected).then(|| Refusal::Version(name.clone(), actual))
@@ -160,14 +161,12 @@ impl Coordinator {
         encoded: EncodedDocument,
         deadline: Instant,
     ) -> Result<DocumentInfo, CoordinatorError> {
-        let placed_by = encoded.placement.map(|to| to.hash);
-        let hash = placed_by.unwrap_or_else(|| write.document.name_hash());
+        let hash = encoded.placement.map_or_else(|| write.document.name_hash(), |to| to.hash);
         let has_values = write.document.container.maintained_directories().next().is_some();
-        let (bytes, nodes, content_hash) = (encoded.text_bytes, encoded.nodes, encoded.content_hash);
-        let media_type = encoded.media_type.clone();
+        let stored = Stored::uncommitted(write.document.name.clone(), &encoded);
         let document = write.document;
         let container = &document.container.name;
-        let change = Write::new(container.clone(), Change::Put(encoded));
+        let change = Write { actor: write.actor(), ..Write::new(container.clone(), Change::Put(encoded)) };
         let (key, writes) = (&document.key(), Arc::new(Writes::from([(document.key(), change)])));
         let place = AnswerPlace { hash, container: document.container.id };
         let attempt = |start_ts| {
@@ -185,8 +184,7 @@ impl Coordinator {
             }
         };
         let (version, written) = write.answer(self.retry_conflicts(write, place, deadline, attempt).await?)?;
-        let (name, created) = (document.name.clone(), written.created_ts);
-        let stored = Stored { name, version, created, bytes, nodes, content_hash, placed_by, media_type };
+        let stored = Stored { version, created: written.created_ts, ..stored };
         Ok(DocumentInfo {
             container: container.clone(),
             container_id: document.container.id,
@@ -207,10 +205,13 @@ impl Coordinator {
     ) -> Result<(Outcome, Violations), CoordinatorError> {
         let container = first.document.container;
         let mut keys = Vec::with_capacity(documents.len());
-        let mut writes = Writes::new();
+        let (mut writes, actor) = (Writes::new(), first.actor());
         for (name, encoded) in documents {
             let key = DocumentKey { container: container.id, name };
-            writes.insert(key.clone(), Write::new(container.name.clone(), Change::Put(encoded)));
+            writes.insert(
+                key.clone(),
+                Write { actor: actor.clone(), ..Write::new(container.name.clone(), Change::Put(encoded)) },
+            );
             keys.push(key);
         }
         let (keys, writes) = (&keys, &Arc::new(writes));
@@ -269,7 +270,10 @@ impl Coordinator {
         let (id, bytes_max) =
             if container.is_keyed() { (container.id.directory(), BATCH_BYTES_MAX) } else { (container.id, 0) };
         let name_hash = |key: &DocumentKey| (key.name.clone(), DocumentRef { container, name: &key.name }.name_hash());
-        let read = || self.read_by_hash(id, keys.iter().map(name_hash).collect(), bytes_max, Read::At(at), deadline);
+        let visible = &if container.is_keyed() { Visibility::ALL } else { self.visibility(container) };
+        let read = || {
+            self.read_by_hash((id, visible), keys.iter().map(name_hash).collect(), bytes_max, Read::At(at), deadline)
+        };
         let stored = follow_splits(read).await?;
         let known = |document: DocumentRef<'_>| match stored.get(document.name) {
             None => Some((None, None)),
@@ -301,7 +305,7 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<(Timestamp, Written), CoordinatorError> {
         let document = write.document;
-        let change = Write::new(document.container.name.clone(), deletion);
+        let change = Write { actor: write.actor(), ..Write::new(document.container.name.clone(), deletion) };
         let writes = Arc::new(Writes::from([(document.key(), change)]));
         let id = document.container.id;
         let container = if document.container.is_keyed() { id.directory() } else { id };
@@ -309,7 +313,14 @@ impl Coordinator {
         let attempt = |start_ts| {
             let writes = writes.clone();
             async move {
-                let (entry, _) = self.placement_at(document, start_ts, deadline).await?;
+                let (mut entry, _) = self.placement_at(document, start_ts, deadline).await?;
+                // The directory has hidden documents too.
+                let known = self.needing(Permissions::NONE);
+                if let Some(at) = entry.filter(|_| known.visibility(document.container).is_restricted) {
+                    let read =
+                        known.read_at_hash(at.hash, document, Read::At(start_ts), ContentWanted::Nothing, deadline);
+                    entry = Box::pin(read).await?.document.and(entry);
+                }
                 let answer = match self.check_precondition(write, entry, start_ts, deadline).await? {
                     Some(refusal) => Outcome::Refused(refusal),
                     None if entry.is_none() => {

@@ -143,13 +143,26 @@ impl Coordinator {
         let folders = Folders { prefix, delimiter };
         let resumed = token.map(|token| folders.resume_after(token.after));
         let after = resumed.as_deref();
-        let page =
-            &|container, read| PageRequest { container, prefix, delimiter, after, count, read, schema_revision: None };
         let range = request.range.unwrap_or(HashRange::ALL);
         let list = |container: MapContainer| async move {
             let point = this.container_point(container.id, consistency, at, deadline).await?;
             this.check_snapshot(&container, point.read, None)?;
-            let pages = this.pages_within(page(container.id, point.read), range, deadline).await?;
+            // Only the task of a backup asks for a range.
+            if request.range.is_some() {
+                this.check_all_labels(&container)?;
+            }
+            let (visible, read) = (&this.visibility(&container), point.read);
+            let page = PageRequest {
+                container: container.id,
+                visible,
+                prefix,
+                delimiter,
+                after,
+                count,
+                read,
+                schema_revision: None,
+            };
+            let pages = this.pages_within(page, range, deadline).await?;
             Ok::<_, CoordinatorError>((container, point, pages))
         };
         let (found, point, pages): (MapContainer, ReadPoint, _) = match at {

@@ -31,6 +31,7 @@ pub mod validation;
 pub(crate) mod versions;
 pub(crate) mod write;
 
+pub use crate::change::Original;
 pub use batch::{NewDocument, PutResult};
 pub use read_batch::{BatchEntry, GetManyRequest};
 pub use request::{DeleteRequest, DocumentInfo, GetRequest, PutRequest, ReadAnswer};
@@ -43,6 +44,7 @@ use crate::documents::put::PutMetadata;
 use crate::documents::request::DocumentRef;
 use crate::documents::write::SingleWrite;
 use crate::fingerprint::stamped;
+use phoenixmldb_access::Permission;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::{Change, Precondition, SessionStamp};
 use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, Timestamp, boxed};
@@ -136,12 +138,13 @@ impl Coordinator {
             let name = &self.meant_name(&container, name, deadline).await?;
             let document = DocumentRef { container: &container, name };
             let stamp = self.current_stamp(stamp, document.name_hash(), deadline).await?;
-            let write = SingleWrite { document, precondition, stamp };
+            let write = SingleWrite { document, precondition, stamp, coordinator: self, needed: Permission::Delete };
             let (version, written) = match container.has_directories() {
                 true => self.delete_with_directories(write, Change::Delete, deadline).await?,
                 false => self.write_document(write, Change::Delete, deadline).await?,
             };
-            Ok((written.existed, version))
+            // A hidden document is answered like a missing one, whose deletion has a timestamp.
+            Ok((written.existed, if version == Timestamp::ZERO { self.now(limit).await? } else { version }))
         };
         self.with_container(container, delete).await
     }

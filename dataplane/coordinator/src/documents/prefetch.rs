@@ -37,7 +37,7 @@ impl Prefetcher {
             self.documents.lock().entry(DocumentKey { container: container.id, name: name.clone() })
         {
             let ReadOptions { read, content, deadline } = options;
-            let coordinator = coordinator.clone();
+            let (coordinator, visible) = (coordinator.clone(), coordinator.visibility(&container));
             let slots = self.slots.clone();
             let discarded = self.discarded.clone();
             let fetch = async move {
@@ -53,7 +53,7 @@ impl Prefetcher {
             };
             let (task, answer) = fetch.boxed().remote_handle();
             tokio::spawn(task);
-            entry.insert(Some(Prefetch { answer, content, _slot: slot }));
+            entry.insert(Some(Prefetch { answer, content, visible, _slot: slot }));
             return Some(true);
         }
         Some(false)
@@ -68,6 +68,7 @@ impl Prefetcher {
     ) -> Result<ReadAnswer, CoordinatorError> {
         let ReadOptions { read, content, deadline } = options;
         if let Some(prefetch) = self.take(document)
+            && prefetch.visible == coordinator.visibility(document.container)
             && let Some(mut answer) = prefetch.answer.await
             && (prefetch.content == content
                 || answer

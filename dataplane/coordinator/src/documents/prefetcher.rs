@@ -16,6 +16,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 pub(super) struct Prefetch {
     pub(super) answer: RemoteHandle<Option<ReadAnswer>>,
     pub(super) content: ContentWanted,
+    /// The calls of one transaction can have different labels.
+    pub(super) visible: phoenixmldb_types::Visibility,
     pub(super) _slot: OwnedSemaphorePermit,
 }
 

@@ -6,6 +6,7 @@ use crate::documents::encode::bounded_metadata;
 use crate::documents::request::{DocumentInfo, DocumentRef, PutRequest};
 use crate::documents::validation::{Admitted, Validation};
 use crate::documents::write::SingleWrite;
+use phoenixmldb_access::Permission;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::indexer::with_postings;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, Stored};
@@ -13,7 +14,7 @@ use phoenixmldb_runtime::blocking::run_blocking;
 use phoenixmldb_schema::Report;
 use phoenixmldb_shard::{Change, Outcome, Precondition, SessionStamp};
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::{Metadata, Timestamp};
+use phoenixmldb_types::{Label, Metadata, Timestamp};
 use tokio::time::Instant;
 
 /// The metadata that a put outside a transaction writes.
@@ -76,6 +77,7 @@ impl Coordinator {
         request: &PutRequest<'_>,
         deadline: Instant,
     ) -> Result<DocumentInfo, CoordinatorError> {
+        encoded = self.labeled(document.container, encoded, request.label.as_ref())?;
         let is_unconditional = request.if_version.is_none();
         let is_repeatable = is_unconditional && request.stamp.is_none() && encoded.references.is_none();
         let mut backoff = ConflictBackoff::new(deadline);
@@ -113,8 +115,8 @@ impl Coordinator {
         request: &PutRequest<'_>,
         deadline: Instant,
     ) -> Result<DocumentInfo, CoordinatorError> {
-        if let Some(dates) = self.restored_dates() {
-            let version = vec![(document.name.clone(), Change::Put(encoded), dates)];
+        if let Some(original) = self.original() {
+            let version = vec![(document.name.clone(), Change::Put(encoded), original.clone(), Label::NONE)];
             let result = self.write_restored(document.container, version, deadline).await?.pop();
             return result.expect("every version has a result");
         }
@@ -126,17 +128,15 @@ impl Coordinator {
         self.claim_key(document, request.stamp, deadline).await?;
         let hash = encoded.placement.map_or_else(|| document.name_hash(), |placement| placement.hash);
         let stamp = self.current_stamp(request.stamp, hash, deadline).await?;
-        let write = SingleWrite { document, precondition, stamp };
+        let write = SingleWrite { document, precondition, stamp, coordinator: self, needed: Permission::Put };
         if document.container.has_directories() {
             return self.put_with_directories(write, encoded, deadline).await;
         }
-        let (bytes, nodes, content_hash) = (encoded.text_bytes, encoded.nodes, encoded.content_hash);
-        let media_type = encoded.media_type.clone();
+        let stored = Stored::uncommitted(document.name.clone(), &encoded);
         let (version, written) = self.write_document(write, Change::Put(encoded), deadline).await?;
         let (container, name) = (document.container.name.clone(), document.name.clone());
         let shard = self.router().locate(document.container, &name)?.id;
-        let (created, placed_by) = (written.created_ts, None);
-        let stored = Stored { name, version, created, bytes, nodes, content_hash, placed_by, media_type };
+        let stored = Stored { version, created: written.created_ts, ..stored };
         Ok(DocumentInfo { container, container_id: document.container.id, stored, shard, warnings: Vec::new() })
     }
 }

@@ -17,7 +17,7 @@ use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadConsistency, ReadRequest, Served, Stored};
 use phoenixmldb_shard::txn::Seen;
 use phoenixmldb_store::{EncodedDocument, Placement};
-use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId, Timestamp, boxed};
+use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId, Timestamp, Visibility, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -202,7 +202,13 @@ impl Coordinator {
         }
         // After a loss of data, entries outlive their documents until the directory is repaired.
         if answer.document.is_none() && self.router().map()?.shards.timeline() == 0 {
-            return Err(self.error_of_dangling_entry(document).await);
+            let unmasked = self.seeing(Visibility::ALL);
+            let stored = Box::pin(unmasked.read_at_hash(entry.hash, document, read, ContentWanted::Nothing, deadline));
+            if stored.await?.document.is_none() {
+                return Err(self.error_of_dangling_entry(document).await);
+            }
+            // The node that has answered would tell that the name has an entry.
+            return Ok(ReadAnswer { document: None, served });
         }
         Ok(answer)
     }
@@ -218,7 +224,13 @@ impl Coordinator {
             return Ok((entry, self.served_here(read)));
         }
         let container = document.container.id.directory();
-        let request = ReadRequest { container, name: document.name, read, content: ContentWanted::Whole };
+        let request = ReadRequest {
+            container,
+            visible: &Visibility::ALL,
+            name: document.name,
+            read,
+            content: ContentWanted::Whole,
+        };
         let (found, served, _) = self.read_stored(document.name_hash(), request, deadline).await?;
         Ok((found.and_then(|(_, content)| content?.placement), served))
     }
@@ -252,7 +264,8 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<ReadAnswer, CoordinatorError> {
         let DocumentRef { container, name } = document;
-        let request = ReadRequest { container: container.id, name, read, content };
+        let request =
+            ReadRequest { container: container.id, visible: &self.visibility(container), name, read, content };
         let (found, served, shard) = self.read_stored(hash, request, deadline).await?;
         let info = |stored| DocumentInfo {
             container: container.name.clone(),
@@ -286,7 +299,7 @@ impl Coordinator {
         request: ReadRequest<'_>,
         deadline: Instant,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), CoordinatorError> {
-        let ReadRequest { container, name, mut read, content } = request;
+        let ReadRequest { container, name, mut read, content, .. } = request;
         let transport = self.transport();
         let logged = self.read_log(read).map(|log| {
             let placed = PlacedDocument { shard, key: DocumentKey { container, name: name.clone() } };

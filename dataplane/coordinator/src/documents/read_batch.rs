@@ -9,7 +9,7 @@ use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{BatchReadRequest, Read, ReadConsistency, Served, Stored};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::{BATCH_BYTES_MAX, BATCH_DOCUMENTS_MAX};
-use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, ShardId, boxed};
+use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, ShardId, Visibility, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -92,11 +92,14 @@ impl Coordinator {
         let mut hashes: Vec<(DocumentName, u64)> = names.iter().map(name_hash).collect();
         let mut directory = BTreeMap::new();
         if container.is_keyed() {
-            directory = self.read_by_hash(container.id.directory(), hashes, BATCH_BYTES_MAX, read, deadline).await?;
+            directory = self
+                .read_by_hash((container.id.directory(), &Visibility::ALL), hashes, BATCH_BYTES_MAX, read, deadline)
+                .await?;
             let key_hash = |entry: &Located| Some((entry.stored.name.clone(), entry.content.as_ref()?.placement?.hash));
             hashes = directory.values().filter_map(key_hash).collect();
         }
-        let mut found = self.read_by_hash(container.id, hashes, BATCH_BYTES_MAX, read, deadline).await?;
+        let visible = &self.visibility(container);
+        let mut found = self.read_by_hash((container.id, visible), hashes, BATCH_BYTES_MAX, read, deadline).await?;
         let entry = |name: &DocumentName| match found.remove(name) {
             Some(Located { shard, stored, content: Some(content) }) => {
                 let info = DocumentInfo {
@@ -110,7 +113,9 @@ impl Coordinator {
             }
             Some(_) => BatchEntry::Omitted,
             // A single read explains an entry without a document, and also tries the composed form of a name.
-            None if directory.contains_key(name) || name.in_normal_form().is_some() => BatchEntry::Omitted,
+            None if directory.contains_key(name) && !visible.is_restricted || name.in_normal_form().is_some() => {
+                BatchEntry::Omitted
+            }
             None => BatchEntry::Missing,
         };
         Ok(names.iter().map(entry).collect())
@@ -119,7 +124,7 @@ impl Coordinator {
     /// Reads each name on the shard of its hash. Contents beyond a share of `bytes_max` are omitted.
     pub(crate) async fn read_by_hash(
         &self,
-        container: ContainerId,
+        (container, visible): (ContainerId, &Visibility),
         hashes: Vec<(DocumentName, u64)>,
         bytes_max: usize,
         read: Read,
@@ -133,7 +138,7 @@ impl Coordinator {
         let transport = self.transport();
         let reads = futures::stream::iter(by_shard).map(|(shard, names)| async move {
             let bytes_max = bytes_per_name * names.len() as u64;
-            let request = &BatchReadRequest { container, names, read, bytes_max };
+            let request = &BatchReadRequest { container, visible: visible.clone(), names, read, bytes_max };
             let documents = self.ask_reader(shard, deadline, read, |node, left| async move {
                 transport.ask(&node, (shard, request.clone()), left).await
             });

@@ -6,7 +6,8 @@ use phoenixmldb_protocol::transport::{ReadConsistency, Served, Stored};
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::{
-    ContainerId, ContainerName, DocumentName, MapContainer, MediaType, Metadata, ShardId, Violation, content_type,
+    ContainerId, ContainerName, DocumentName, Label, MapContainer, MediaType, Metadata, ShardId, Violation,
+    content_type,
 };
 
 #[derive(Clone, Debug)]
@@ -27,6 +28,8 @@ pub struct PutRequest<'a> {
     pub if_version: Option<u64>,
     /// `None` keeps the document's metadata.
     pub metadata: Option<Metadata>,
+    /// `None` keeps its label, unless the metadata has one.
+    pub label: Option<Label>,
     /// Makes the write idempotent.
     pub stamp: Option<SessionStamp>,
 }
@@ -39,7 +42,7 @@ impl PutRequest<'_> {
             fingerprint.field(media_type.as_str());
         }
         fingerprint.field(self.container).field(self.name).flag(self.overwrite).number(self.if_version);
-        fingerprint.metadata(self.metadata.as_ref());
+        fingerprint.metadata(self.metadata.as_ref()).label(self.label.as_ref());
         fingerprint
     }
 

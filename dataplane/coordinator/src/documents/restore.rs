@@ -3,6 +3,7 @@
 //! That changes the past, so it is possible only while a restore hides the container: no snapshot, feed or cache has seen it. For
 //! the same reason, a document and its directory entry need no transaction. Shards skip what they have, so every step can be repeated.
 
+use crate::change::Original;
 use crate::coordinator::Coordinator;
 use crate::documents::batch::{NewDocument, PutResult, check_batch_size, encode_batch};
 use crate::documents::request::{DocumentInfo, DocumentRef};
@@ -17,7 +18,8 @@ use phoenixmldb_shard::{Change, Dates, Outcome, Precondition, Refusal, ShardComm
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::BATCH_BYTES_MAX;
 use phoenixmldb_types::{
-    Code, ContainerId, ContainerName, DocumentName, Epoch, Feature, MapContainer, ShardId, Timestamp, boxed,
+    Actor, Code, ContainerId, ContainerName, DocumentName, Epoch, Feature, Label, MapContainer, ShardId, Timestamp,
+    Visibility, boxed,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -35,7 +37,7 @@ pub enum RestoredKind {
 pub struct RestoredVersion<'a> {
     pub document: NewDocument<'a>,
     pub kind: RestoredKind,
-    pub dates: Dates,
+    pub original: Original,
 }
 
 /// A change, and the hash that decides its shard.
@@ -48,10 +50,6 @@ struct Placed {
 
 /// Where the name directory has a document, and since when.
 type Entries = BTreeMap<DocumentName, (u64, Timestamp)>;
-
-fn place(hash: u64, name: &DocumentName, change: Change, dates: Dates, answers: Option<usize>) -> Placed {
-    Placed { hash, op: WriteOp { name: name.clone(), precondition: Precondition::Restored(dates), change }, answers }
-}
 
 fn refusal(message: String, help: &str) -> CoordinatorError {
     CoordinatorError::Control { code: Code::InvalidArgument, message, help: help.to_owned() }
@@ -127,13 +125,21 @@ impl Coordinator {
                 RestoredKind::Put => encoded
                     .next()
                     .expect("every put was encoded")
+                    .and_then(|content| self.labeled(container, content, version.document.label.as_ref()))
                     .and_then(|content| {
                         validation.admit(DocumentRef { container, name: &name }, content, Report::default())
                     })
                     .map(|admitted| Change::Put(admitted.encoded)),
             };
             match change {
-                Ok(change) => changes.push((name, change, version.dates)),
+                Ok(change) => {
+                    changes.push((
+                        name,
+                        change,
+                        version.original.clone(),
+                        version.document.label.clone().unwrap_or_default(),
+                    ));
+                }
                 Err(error) => rejected.push((position, error)),
             }
         }
@@ -144,12 +150,12 @@ impl Coordinator {
         Ok(results)
     }
 
-    /// Stores encoded versions, and returns a result for each.
+    /// Stores encoded versions, and returns a result for each. The label is that of a deletion.
     #[boxed]
     pub(crate) async fn write_restored(
         &self,
         container: &MapContainer,
-        changes: Vec<(DocumentName, Change, Dates)>,
+        changes: Vec<(DocumentName, Change, Original, Label)>,
         deadline: Instant,
     ) -> Result<Vec<PutResult>, CoordinatorError> {
         self.check_restoring(container).await?;
@@ -160,7 +166,7 @@ impl Coordinator {
         let now = self.now(deadline.saturating_duration_since(Instant::now())).await?;
         let is_past =
             |dates: &Dates| Timestamp::ZERO < dates.created && dates.created <= dates.version && dates.version < now;
-        if let Some((name, ..)) = changes.iter().find(|(.., dates)| !is_past(dates)) {
+        if let Some((name, ..)) = changes.iter().find(|(_, _, original, _)| !is_past(&original.dates)) {
             let rule = format!("of {name} must be in the past, and not before the document was created");
             return Err(CoordinatorError::Field { field: "version", rule });
         }
@@ -169,7 +175,12 @@ impl Coordinator {
         let mut infos = Vec::with_capacity(changes.len());
         let mut documents = Vec::with_capacity(changes.len());
         let mut directory = Vec::new();
-        for (position, (name, change, dates)) in changes.into_iter().enumerate() {
+        for (position, (name, change, Original { dates, author }, label)) in changes.into_iter().enumerate() {
+            let actor = Actor { author, labels: [label].into_iter().collect() };
+            let place = |hash, change, actor, answers| {
+                let op = WriteOp { name: name.clone(), precondition: Precondition::Restored(dates), change, actor };
+                Placed { hash, op, answers }
+            };
             let name_hash = DocumentRef { container, name: &name }.name_hash();
             let content = if let Change::Put(content) = &change { Some(content) } else { None };
             let to = content.and_then(|content| content.placement);
@@ -185,6 +196,8 @@ impl Coordinator {
                 content_hash: content.map_or(0, |content| content.content_hash),
                 placed_by: to.map(|to| to.hash),
                 media_type: content.and_then(|content| content.media_type.clone()),
+                label: content.map(|content| content.label_after(None)).unwrap_or_default(),
+                author: None,
             };
             let (shard, warnings) = (shard_of(hash)?, Vec::new());
             infos.push(DocumentInfo {
@@ -200,16 +213,15 @@ impl Coordinator {
             }
             if from != to.map(|to| to.hash) {
                 let entry = to.map_or(Change::Delete, |to| Change::Put(EncodedDocument::directory_entry(to)));
-                directory.push(place(name_hash, &name, entry, dates, None));
+                directory.push(place(name_hash, entry, Actor::default(), None));
                 match to {
                     Some(to) => entries.insert(name.clone(), (to.hash, dates.version)),
                     None => entries.remove(&name),
                 };
             }
-            documents.push(place(hash, &name, change, dates, Some(position)));
+            documents.push(place(hash, change, actor.clone(), Some(position)));
             // After the put, so that it is skipped if both hashes are on one shard.
-            documents
-                .extend(from.filter(|from| *from != hash).map(|from| place(from, &name, Change::Delete, dates, None)));
+            documents.extend(from.filter(|from| *from != hash).map(|from| place(from, Change::Delete, actor, None)));
         }
         let written = self.write_placed(container.id, &documents, deadline).await?;
         self.write_placed(container.id.directory(), &directory, deadline).await?;
@@ -235,7 +247,7 @@ impl Coordinator {
         let read = Read::At(self.now(deadline.saturating_duration_since(Instant::now())).await?);
         let hash = |name: &&DocumentName| ((*name).clone(), DocumentRef { container, name }.name_hash());
         let hashes = Vec::from_iter(names.iter().map(hash));
-        let directory = container.id.directory();
+        let directory = (container.id.directory(), &Visibility::ALL);
         let found =
             follow_splits(|| self.read_by_hash(directory, hashes.clone(), BATCH_BYTES_MAX, read, deadline)).await?;
         // The content hash of an entry is the hash that places its document.

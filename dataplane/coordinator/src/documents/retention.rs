@@ -78,7 +78,13 @@ impl Coordinator {
         let deadline = Instant::now() + limit;
         let precondition =
             if planted::on(Bug::ExpireWithoutVersion) { Precondition::Any } else { Precondition::Version(version) };
-        let write = SingleWrite { document: DocumentRef { container, name }, precondition, stamp: None };
+        let write = SingleWrite {
+            document: DocumentRef { container, name },
+            precondition,
+            stamp: None,
+            coordinator: self,
+            needed: phoenixmldb_access::Permission::Delete,
+        };
         match container.has_directories() {
             true => self.delete_with_directories(write, Change::Expire, deadline).await.map(drop),
             false => self.write_document(write, Change::Expire, deadline).await.map(drop),

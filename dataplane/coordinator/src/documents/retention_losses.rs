@@ -119,6 +119,7 @@ impl Coordinator {
         let end = Position::end_of(due_until(now, period_ms));
         let mut request = ShardChangesRequest {
             container: container.id,
+            visible: self.visibility(container),
             prefix: String::new(),
             after: Position::end_of(Timestamp::ZERO),
             until: end.at,

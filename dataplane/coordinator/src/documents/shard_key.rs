@@ -190,6 +190,7 @@ mod tests {
             name_vacated_at: None,
             name_held_during: None,
             has_scalar_keys: false,
+            labels: Default::default(),
             retention: Default::default(),
             rules: Default::default(),
         };

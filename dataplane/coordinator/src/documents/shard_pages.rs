@@ -108,6 +108,8 @@ mod tests {
             name: DocumentName::parse(name).unwrap(),
             version: Timestamp(1),
             created: Timestamp(1),
+            label: Default::default(),
+            author: None,
             bytes: 0,
             nodes: 0,
             content_hash: 0,

@@ -60,7 +60,8 @@ impl Coordinator {
         let name = self.meant_name(&container, request.name, deadline).await?;
         let document = DocumentRef { container: &container, name: &name };
         let PutMetadata { metadata, based_on } = self.metadata_of_put(document, &request, deadline).await?;
-        let metadata = metadata.map(bounded_metadata).transpose()?;
+        let mut metadata = metadata.map(bounded_metadata).transpose()?;
+        let label = metadata.as_mut().and_then(Metadata::take_label);
         let media_type = request.media_type.clone();
         let fingerprint = Arc::new(Mutex::new(request.fingerprint()));
         let pieces = pieces.inspect_ok({
@@ -84,7 +85,7 @@ impl Coordinator {
         });
         let ((encoded, report), begun) = encoded.await.map_err(internal)??;
         let stamp = stamped(request.stamp, || fingerprint.lock().finish());
-        let request = PutRequest { stamp, ..request };
+        let request = PutRequest { stamp, label: request.label.or(label), ..request };
         let this = self.with_upload_shard(begun.map(|(shard, _)| shard));
         let put = async {
             let validation = self.validation(&container, deadline).await?;

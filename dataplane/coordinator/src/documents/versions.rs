@@ -100,12 +100,14 @@ impl Coordinator {
         let HistoryRequest { container, at, consistency, after, range } = request;
         self.check_given_timestamp(at.0, consistency, limit).await?;
         let container = self.find_container(&ContainerName::parse(container)?).await?;
+        self.check_all_labels(&container)?;
         let read = self.container_point(container.id, consistency, Some(at.0), deadline).await?.read;
         let shards =
             self.router().shards_within(container.id, if container.is_keyed() { HashRange::ALL } else { range })?;
         let count = (HISTORY_PAGE_VERSIONS / shards.len().max(1)).max(HISTORY_SHARD_VERSIONS_MIN);
         let wanted = &ShardVersionsRequest {
             container: container.id,
+            visible: self.visibility_of_past(&container),
             scope: VersionScope::All { after },
             at,
             is_stale: read.is_stale(),
@@ -136,8 +138,14 @@ impl Coordinator {
             let name = self.meant_name(&container, request.name, deadline).await?;
             let at = self.now(limit).await?.min(request.before.unwrap_or(Timestamp::MAX).prev());
             let scope = VersionScope::Document(name.clone());
-            let wanted =
-                &ShardVersionsRequest { container: container.id, scope, at, is_stale: false, count: count + 1 };
+            let wanted = &ShardVersionsRequest {
+                container: container.id,
+                visible: self.visibility_of_past(&container),
+                scope,
+                at,
+                is_stale: false,
+                count: count + 1,
+            };
             let ask = |shard| self.call_leader(shard, wanted, deadline);
             // Earlier shard keys may have placed the document anywhere.
             let shards = match container.is_keyed() {
@@ -166,10 +174,7 @@ mod tests {
         let name = |text| DocumentName::parse(text).unwrap();
         let shard = |floor, versions: &[(&'static str, u64)]| ShardVersions {
             floor: Timestamp(floor),
-            versions: versions
-                .iter()
-                .map(|(text, at)| Version::Delete { name: name(text), at: Timestamp(*at), is_expiry: false })
-                .collect(),
+            versions: versions.iter().map(|(text, at)| Version::deletion(name(text), Timestamp(*at))).collect(),
         };
         let shards = vec![shard(1, &[("a", 9), ("b", 3), ("b", 5)]), shard(2, &[("b", 4), ("b", 6)])];
         let page = history_page(shards.clone(), 3);

@@ -16,12 +16,14 @@
 use crate::backoff::ConflictBackoff;
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
+use crate::labels::name_taken;
 use crate::shards::retry::RequestKind;
 use crate::shards::splits::Doubt;
+use phoenixmldb_access::Permission;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::{Change, Outcome, Precondition, Refusal, SessionStamp, ShardCommand, WriteOp, Written};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ContainerId, Timestamp, TxnHandle};
+use phoenixmldb_types::{Actor, ContainerId, Timestamp, TxnHandle};
 use tokio::time::Instant;
 
 /// A write of one document without a transaction, apart from the change itself.
@@ -31,6 +33,10 @@ pub(crate) struct SingleWrite<'a> {
     pub(crate) precondition: Precondition,
     /// Makes the write idempotent.
     pub(crate) stamp: Option<SessionStamp>,
+    /// It has the caller.
+    pub(crate) coordinator: &'a Coordinator,
+    /// To put or to delete.
+    pub(crate) needed: Permission,
 }
 
 /// Where the final answer of a write is stored: on the shard of a hash, beside what a transaction of this write would
@@ -51,8 +57,28 @@ impl SingleWrite<'_> {
             container: self.document.container.id,
             commit_ts: Timestamp::ZERO,
             session: self.stamp,
-            ops: vec![WriteOp { name, precondition: self.precondition, change }],
+            ops: vec![WriteOp { name, precondition: self.precondition, change, actor: self.actor() }],
         }
+    }
+
+    pub(crate) fn actor(&self) -> Actor {
+        self.coordinator.actor(&self.document.container.name, self.needed)
+    }
+
+    /// The answer if the name belongs to a document that is hidden from the caller. Only a put that would succeed reveals that.
+    fn answer_for_hidden(&self, document: String) -> Result<(Timestamp, Written), CoordinatorError> {
+        let container = self.document.container.name.to_string();
+        Err(match (self.precondition, self.needed) {
+            (Precondition::Version(Timestamp(expected @ 1..)), _) => {
+                CoordinatorError::VersionConflict { container, document, actual: 0, expected }
+            }
+            (Precondition::Present, _) => CoordinatorError::DocumentNotFound { container, document },
+            (_, Permission::Delete) => {
+                return Ok((Timestamp::ZERO, Written { existed: false, created_ts: Timestamp::ZERO }));
+            }
+            (Precondition::Any, _) => name_taken(&container, &document),
+            _ => CoordinatorError::DocumentExists { container, document },
+        })
     }
 
     /// The client's answer for a shard's final outcome.
@@ -64,6 +90,10 @@ impl SingleWrite<'_> {
                 // Nodes of older versions gave this outcome to some writes that were refused.
                 None => CoordinatorError::OutcomeForgotten,
             },
+            Outcome::Refused(Refusal::Label { name, label, exists, .. }) => {
+                let denial = self.coordinator.label_denial(&container, &label, exists, self.needed);
+                return denial.map_or_else(|| self.answer_for_hidden(name.into()), Err);
+            }
             Outcome::Refused(Refusal::Exists(_)) => CoordinatorError::DocumentExists { container, document },
             Outcome::Refused(Refusal::NotFound(_)) => CoordinatorError::DocumentNotFound { container, document },
             Outcome::Refused(Refusal::Version(_, actual)) => {
@@ -136,6 +166,7 @@ pub(crate) fn conflict_refusal(outcome: &Outcome) -> Option<Refusal> {
             | Refusal::Forgotten
             | Refusal::Reused
             | Refusal::Delegated(_)
+            | Refusal::Label { .. }
             | Refusal::Conflict { .. }
             | Refusal::Ended
             | Refusal::Expired

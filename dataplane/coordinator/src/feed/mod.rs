@@ -132,7 +132,14 @@ impl Coordinator {
         let container = self.followed_container(feed, &name).await?;
         let selection = Selection::new(request.filter, &container.rules.namespaces, request.with_content).await?;
         let prefix = request.prefix.to_owned();
-        let mut wanted = ShardChangesRequest { container: container.id, prefix, after, until: Timestamp::MAX, count };
+        let mut wanted = ShardChangesRequest {
+            container: container.id,
+            visible: self.visibility_of_past(&container),
+            prefix,
+            after,
+            until: Timestamp::MAX,
+            count,
+        };
         loop {
             if self.transactions().is_closed() {
                 let message = "this node is shutting down".to_owned();

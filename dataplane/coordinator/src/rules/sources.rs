@@ -89,6 +89,11 @@ impl Sources {
         let Some((info, Some(content))) = read.await?.document else {
             return Err(CoordinatorError::DocumentNotFound { container, document });
         };
+        if !info.stored.label.is_none() {
+            let rule =
+                format!("{container}/{document} has a label, but every reader of a container can read its schemas");
+            return Err(CoordinatorError::Field { field: "schema", rule: format!("{rule}; store an unlabeled copy") });
+        }
         let bytes = usize::try_from(info.stored.bytes).unwrap_or(usize::MAX);
         if bytes > LISTS_BYTES_MAX {
             return Err(CoordinatorError::TooLarge { what: "a schema document", bytes, max: LISTS_BYTES_MAX });

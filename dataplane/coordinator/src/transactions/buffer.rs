@@ -148,6 +148,9 @@ impl Buffer {
     /// Gives a put without metadata the metadata that the transaction has written to its document so far.
     pub(crate) fn keep_metadata(&self, key: &DocumentKey, change: &mut Change, container: Option<&MapContainer>) {
         let Change::Put(document) = change else { return };
+        if let Some(Change::Put(before)) = self.writes.get(key).map(|known| &known.change) {
+            document.label = document.label.take().or_else(|| before.label.clone());
+        }
         if document.metadata.is_some() {
             return;
         }

@@ -61,7 +61,13 @@ impl Coordinator {
         let written = BTreeSet::from_iter(changes.get(&home).into_iter().flatten().filter_map(ShardChange::key));
         for key in written.iter().filter(|key| log.found(&at_home((*key).clone())).is_none()) {
             let (read, content) = (Read::Snapshot(*start_ts), ContentWanted::Nothing);
-            let request = ReadRequest { container: key.container, name: &key.name, read, content };
+            let request = ReadRequest {
+                container: key.container,
+                visible: &phoenixmldb_types::Visibility::ALL,
+                name: &key.name,
+                read,
+                content,
+            };
             self.read_on(home, request, deadline).await?;
         }
         let Some(found) = log.all_found() else { return Ok(None) };

@@ -12,8 +12,8 @@ use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
 use phoenixmldb_shard::Change;
 use phoenixmldb_shard::txn::reservation::whole_container;
 use phoenixmldb_shard::txn::{Basis, ReadSet};
-use phoenixmldb_store::{EncodedDocument, Placement};
-use phoenixmldb_types::{ContainerId, Feature, MapContainer, ShardId, Timestamp};
+use phoenixmldb_store::Placement;
+use phoenixmldb_types::{ContainerId, Feature, Label, Labels, MapContainer, ShardId, Timestamp, Visibility};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -203,8 +203,8 @@ impl Coordinator {
         Ok(by_shard)
     }
 
-    /// Adds the metadata of documents that move to another shard. A put without metadata keeps the document's metadata,
-    /// but the new shard does not have it.
+    /// Adds the metadata and the labels of documents that move to another shard. A put without them keeps those of the document,
+    /// but the new shard does not have them.
     async fn with_kept_metadata(
         &self,
         writes: &Arc<Writes>,
@@ -216,16 +216,34 @@ impl Coordinator {
         let mut writes = writes.clone();
         for change in changes.values().flatten() {
             let ShardChange::MoveIn(key, _) = change else { continue };
-            let Change::Put(EncodedDocument { metadata: None, .. }) = &writes[key].change else { continue };
-            let Some(from) = entry(key) else { continue };
+            let Change::Put(written) = &writes[key].change else { continue };
+            let Some(from) = entry(key).filter(|_| written.metadata.is_none() || written.label.is_none()) else {
+                continue;
+            };
+            if written.metadata.is_some()
+                && self.router().map()?.containers.iter().any(|it| it.id == key.container && it.labels.is_empty())
+            {
+                // If the map is out of date, the former shard refuses the move instead of losing a label.
+                if let Some(write) =
+                    Arc::make_mut(&mut writes).get_mut(key).filter(|it| it.actor.labels.covers(&Label::NONE))
+                {
+                    write.actor.labels = Labels::Unlabeled;
+                }
+                continue;
+            }
             let (container, name, read) = (key.container, &key.name, Read::At(at));
-            let request = ReadRequest { container, name, read, content: ContentWanted::Whole };
-            let (found, ..) = self.read_stored(from.hash, request, deadline).await?;
-            if let Some(metadata) = found.and_then(|(_, content)| content?.metadata)
+            // The former shard refuses the commit if the writer lacks the label.
+            let request =
+                ReadRequest { container, visible: &Visibility::ALL, name, read, content: ContentWanted::Beginning };
+            if let (Some((_, Some(stored))), ..) = self.read_stored(from.hash, request, deadline).await?
+                && (stored.metadata.is_some() || stored.label.is_some())
                 && let Some(Write { change: Change::Put(document), .. }) = Arc::make_mut(&mut writes).get_mut(key)
             {
-                let map = self.router().map()?;
-                inherit_metadata(map.containers.iter().find(|known| known.id == container), document, metadata);
+                document.label = document.label.take().or(stored.label);
+                if let Some(metadata) = stored.metadata.filter(|_| document.metadata.is_none()) {
+                    let map = self.router().map()?;
+                    inherit_metadata(map.containers.iter().find(|known| known.id == container), document, metadata);
+                }
             }
         }
         Ok(writes)

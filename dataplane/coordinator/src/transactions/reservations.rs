@@ -122,6 +122,12 @@ impl Coordinator {
     /// The client's error for a refusal that another writer has caused.
     pub(crate) fn conflict_of(&self, refusal: &Refusal) -> Option<CoordinatorError> {
         let conflict = |container: &ContainerId, name: &DocumentName, winner: Option<TxnHandle>, version: u64| {
+            // What a query has read conflicts with hidden documents too.
+            let map = self.router().map().ok();
+            if map.iter().flat_map(|map| &map.containers).any(|it| it.id == container.base() && self.lacks_labels(it)) {
+                let (container, document) = (self.container_name(*container), "(a document)".to_owned());
+                return CoordinatorError::TransactionConflict { container, document, winner: None, version: 0 };
+            }
             CoordinatorError::TransactionConflict {
                 container: self.container_name(*container),
                 document: if container.holds_values() {

@@ -9,14 +9,17 @@
 //! left nothing there. It is planned again with the children and the same start timestamp. Shards that have prepared stay
 //! prepared, and learn of a new anchor from the repeated prepare.
 
+use crate::change::permission_for;
 use crate::change::{DocumentKey, ShardChange};
 use crate::coordinator::Coordinator;
 use crate::crash_point::reach;
+use crate::labels::name_taken;
 use crate::transactions::plan::{Chain, Footprint, ShardPlan};
 use crate::transactions::steps::unexpected_outcome;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
+use phoenixmldb_access::Permission;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::limits::{COMMIT_PHASE_MS, OUTCOME_LIFETIME_MS};
 use phoenixmldb_shard::txn::reservation::{Claim, ReservationCommand};
@@ -255,6 +258,13 @@ impl CommitDriver {
             }
             Refusal::ContainerDropped(container) => CoordinatorError::ContainerDropped { container },
             Refusal::SchemaChanged(_) => CoordinatorError::SchemaChanged,
+            Refusal::Label { container, name, label, exists } => {
+                let write = self.plan.writes.get(&DocumentKey { container, name: name.clone() });
+                let needed = write.map_or(Permission::Put, |write| permission_for(&write.change));
+                let container = self.coordinator.container_name(container);
+                let denial = self.coordinator.label_denial(&container, &label, exists, needed);
+                denial.unwrap_or_else(|| name_taken(&container, name.as_str()))
+            }
             Refusal::Ended => CoordinatorError::TransactionAborted {
                 txn,
                 reason: "a concurrent request for its outcome aborted it".to_owned(),
@@ -302,7 +312,14 @@ impl CommitDriver {
                     (entry.key.container, &entry.key, entry.change.clone())
                 }
             };
-            Intent { container, name: key.name.clone(), change }
+            // The entries of directories have no labels or authors.
+            let write = self.plan.writes.get(key).filter(|_| container == container.base());
+            Intent {
+                container,
+                name: key.name.clone(),
+                change,
+                actor: write.map(|it| it.actor.clone()).unwrap_or_default(),
+            }
         };
         changes.map(intent).collect()
     }

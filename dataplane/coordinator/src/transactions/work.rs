@@ -1,5 +1,6 @@
 //! The calls of an open transaction. It sees its own writes first, and everything else as of its start timestamp.
 
+use crate::change::permission_for;
 use crate::change::{DocumentKey, Home, Write};
 use crate::coordinator::Coordinator;
 use crate::documents::blocks::may_refer_to_blocks;
@@ -89,7 +90,8 @@ impl Coordinator {
         };
         // The map is taken before the timestamp. So a container that is replaced between the two is refused, and not
         // confused with its successor.
-        let containers = Containers::new(self.router().map()?);
+        let map = self.router().map()?;
+        let containers = Containers::new(map.clone());
         let mut attempt = None;
         let mut expected = Vec::new();
         if let Some(next) = next {
@@ -102,7 +104,10 @@ impl Coordinator {
         // A late attempt relies on its reservations alone.
         let is_late =
             attempt.as_ref().is_some_and(|attempt| attempt.priority.reservation.claim.attempt >= FIRM_ATTEMPTS_MIN);
-        if may_queue && !is_late && transaction.validates_reads() && self.require(Feature::ChainedCommits).is_ok() {
+        // A chain would take a hidden document for one that has just been created.
+        let may_chain =
+            || map.supports(Feature::ChainedCommits) && !map.containers.iter().any(|it| self.lacks_labels(it));
+        if may_queue && !is_late && transaction.validates_reads() && may_chain() {
             self.transactions().allow_chain(&transaction);
         }
         self.prefetch_expected(&transaction, expected);
@@ -221,10 +226,11 @@ impl Coordinator {
         };
         let served = self.served_here(Read::Snapshot(read_ts));
         let Change::Put(written) = &own.change else { return Ok(ReadAnswer { document: None, served }) };
-        let info = self.uncommitted_info(document, written)?;
+        let mut info = self.uncommitted_info(document, written)?;
         let mut content = with_content.then(|| written.clone());
-        if let Some(content) = content.as_mut().filter(|content| content.metadata.is_none()) {
-            content.metadata = this.stored_metadata(document, Read::Snapshot(read_ts), deadline).await?;
+        if let Some(content) = &mut content {
+            this.add_kept(document, content, Read::Snapshot(read_ts), deadline).await?;
+            info.stored.label = content.label_after(None);
         }
         Ok(ReadAnswer { document: Some((info, content)), served })
     }
@@ -243,18 +249,27 @@ impl Coordinator {
             Some(Change::Put(own)) if own.metadata.is_some() => return Ok(own.metadata.clone()),
             Some(Change::Put(_)) | None => {}
         }
-        self.reading_for(Some(&guard.transaction)).stored_metadata(document, read, deadline).await
+        let reader = self.reading_for(Some(&guard.transaction));
+        let stored = reader.read_document(document, read, ContentWanted::Beginning, deadline).await?;
+        Ok(stored.document.and_then(|(_, content)| content?.metadata))
     }
 
-    /// The metadata that a document keeps when a transaction has put it without metadata.
-    pub async fn stored_metadata(
+    /// Adds the metadata and the label that a document keeps when a transaction has put it without them.
+    pub async fn add_kept(
         &self,
         document: DocumentRef<'_>,
+        written: &mut EncodedDocument,
         read: Read,
         deadline: Instant,
-    ) -> Result<Option<Metadata>, CoordinatorError> {
-        let stored = self.read_document(document, read, ContentWanted::Beginning, deadline).await?;
-        Ok(stored.document.and_then(|(_, content)| content?.metadata))
+    ) -> Result<(), CoordinatorError> {
+        if (written.metadata.is_none() || written.label.is_none() && !document.container.labels.is_empty())
+            && let Some((_, Some(stored))) =
+                self.read_document(document, read, ContentWanted::Beginning, deadline).await?.document
+        {
+            written.metadata = written.metadata.take().or(stored.metadata);
+            written.label = written.label.take().or(stored.label);
+        }
+        Ok(())
     }
 
     /// The facts about a document that the transaction has written. Its version is 0, because it has none before the
@@ -374,6 +389,7 @@ impl Coordinator {
             Some(media_type) => encode_binary(document, request.content, media_type, metadata.as_ref())?,
             None => encode_document(document, request.content, metadata.as_ref())?,
         };
+        let encoded = self.labeled(&container, encoded, request.label.as_ref())?;
         let validation = self.validation(&container, deadline).await?;
         let Admitted { encoded, warnings } = validation.check(document, encoded, Some(request.content)).await?;
         let info = DocumentInfo { warnings, ..self.uncommitted_info(document, &encoded)? };
@@ -424,15 +440,16 @@ impl Coordinator {
         let before = content.metadata.clone().unwrap_or_default();
         let stamp = stamped(request.stamp, || request.fingerprint());
         if guard.buffer().calls.is_done(stamp)? {
-            return Ok(before);
+            return Ok(content.labeled_metadata());
         }
         let before = if request.replace { Metadata::default() } else { before };
         let metadata = bounded_metadata(before.changed(request.remove, request.set))?;
-        let content = EncodedDocument { metadata: Some(metadata.clone()), ..content };
+        let content = EncodedDocument { metadata: Some(metadata), ..content };
         let mut content = self.with_fetched_postings(&container, &info, content, deadline).await?;
         if info.stored.version != Timestamp::ZERO && content.is_whole() && may_refer_to_blocks(&content) {
             content = content.referring_to(info.stored.version).without_referred_blocks();
         }
+        let metadata = content.labeled_metadata();
         self.buffer_write(&mut guard, document, Change::Put(content))?;
         guard.buffer().calls.mark_done(stamp);
         Ok(metadata)
@@ -506,6 +523,10 @@ impl Coordinator {
             let container = map.containers.iter().find(|known| known.id == key.container);
             let indexes = container.into_iter().flat_map(|known| &known.index_changes.added);
             let automatic: Vec<_> = indexes.filter(|index| index.is_automatic()).map(|index| index.key).collect();
+            if let (Some(container), Change::Put(content)) = (container, &write.change) {
+                self.check_label(container, content)?;
+            }
+            write.actor = self.actor(&write.container, permission_for(&write.change));
             guard.buffer().keep_metadata(key, &mut write.change, container);
             guard.buffer().allow_for_automatic(&mut write.change, &automatic);
         }

@@ -18,6 +18,7 @@ use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest, Stored};
 use phoenixmldb_shard::Change;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::posting::{Claim, ClaimedValue};
+use phoenixmldb_types::Visibility;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DirectoryState, DocumentName, MapContainer, Timestamp, boxed};
 use std::collections::btree_map::Entry;
@@ -150,7 +151,9 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<Claimed<'a>> {
         let document = DocumentRef { container, name: &name };
-        let found = self.read_document(document, Read::At(at), ContentWanted::Beginning, deadline).await?.document;
+        // The shard refuses a change of a hidden document, but it must not be planned as a new one.
+        let unmasked = self.seeing(Visibility::ALL);
+        let found = unmasked.read_document(document, Read::At(at), ContentWanted::Beginning, deadline).await?.document;
         let Some((info, Some(content))) = found else { return Ok(Claimed::default()) };
         let mut values = ValueCollector::of_indexes(Vec::new(), 0);
         values.add_directories(container);
@@ -167,7 +170,13 @@ impl Coordinator {
     ) -> Result<Found> {
         let name = &wanted.name();
         let container = wanted.container.id.value_directories();
-        let request = ReadRequest { container, name, read: Read::At(at), content: ContentWanted::Whole };
+        let request = ReadRequest {
+            container,
+            visible: &Visibility::ALL,
+            name,
+            read: Read::At(at),
+            content: ContentWanted::Whole,
+        };
         let (found, ..) = self.read_stored(hash_of(wanted.container, name.as_str()), request, deadline).await?;
         let Some((stored, Some(entry))) = found else { return Ok(Found::Missing) };
         Ok(Found::of(wanted, &stored, &entry))
@@ -202,8 +211,8 @@ impl Coordinator {
     /// Whether the caller may learn which documents a container has.
     #[must_use]
     pub fn may_see_names(&self, container: &MapContainer) -> bool {
-        let may = |needed| self.call().caller.check_container(container.name.as_str(), Permissions::of(&[needed]));
-        [Permission::Get, Permission::Query].into_iter().any(|needed| matches!(may(needed), Ok(true)))
+        let may = |needed| self.caller().check_all_labels(container, Permissions::of(&[needed])).is_ok();
+        [Permission::Get, Permission::Query].into_iter().any(may)
     }
 
     /// Of two writes that claim the same value, the later one in `writes` is the violation.

@@ -129,7 +129,12 @@ impl Coordinator {
             skipped.extend((!claimed.faults.is_empty()).then_some(place));
             for (name, wanted) in &claimed.values {
                 let EntryChange { key, hash, change } = fenced(wanted.put_as(name.clone()), container);
-                let op = WriteOp { name: key.name, precondition: Precondition::Unwritten(read_ts), change };
+                let op = WriteOp {
+                    name: key.name,
+                    precondition: Precondition::Unwritten(read_ts),
+                    change,
+                    actor: Default::default(),
+                };
                 match map.shards.locate(hash) {
                     Some(shard) => by_shard.entry(shard.id).or_default().push((place, op)),
                     None => drop(skipped.insert(place)),

@@ -19,6 +19,7 @@ use phoenixmldb_protocol::indexing::values::{ValueCollector, unreadable};
 use phoenixmldb_protocol::transport::{PageRequest, Read, Stored};
 use phoenixmldb_runtime::blocking::run_blocking;
 use phoenixmldb_store::encode::decode_block;
+use phoenixmldb_types::Visibility;
 use phoenixmldb_types::limits::BATCH_BYTES_MAX;
 use phoenixmldb_types::{DirectoryState, DocumentName, HashRange, MapContainer, Timestamp, ValueDirectory, boxed};
 use std::collections::{BTreeMap, BTreeSet};
@@ -118,6 +119,7 @@ impl Coordinator {
     ) -> Result<(Vec<Stored>, bool)> {
         let request = PageRequest {
             container: container.id,
+            visible: &Visibility::ALL,
             prefix: "",
             delimiter: "",
             after: listing.after.map(DocumentName::as_str),
@@ -154,7 +156,8 @@ impl Coordinator {
             let placed = || next.iter().map(|stored| (stored.name.clone(), hash(stored))).collect();
             // A large document is read block by block below.
             let bytes_max = if next[0].bytes > VALUE_DIRECTORY_READ_BYTES { 0 } else { BATCH_BYTES_MAX };
-            let read = || self.read_by_hash(container.id, placed(), bytes_max, Read::At(at), deadline);
+            let read =
+                || self.read_by_hash((container.id, &Visibility::ALL), placed(), bytes_max, Read::At(at), deadline);
             let found = follow_splits(read).await?;
             let text_bytes = next.iter().map(|stored| stored.bytes).sum::<u64>().min(VALUE_DIRECTORY_READ_BYTES);
             let mut omitted = None;
@@ -213,8 +216,10 @@ impl Coordinator {
             let names = BTreeSet::from_iter(batch.iter().map(|(name, _)| *name));
             let placed = || names.iter().map(|name| ((*name).clone(), hash_of(container, name.as_str()))).collect();
             let id = container.id.value_directories();
-            let entries =
-                follow_splits(|| self.read_by_hash(id, placed(), BATCH_BYTES_MAX, Read::At(at), deadline)).await?;
+            let entries = follow_splits(|| {
+                self.read_by_hash((id, &Visibility::ALL), placed(), BATCH_BYTES_MAX, Read::At(at), deadline)
+            })
+            .await?;
             for (name, wanted) in batch {
                 found.push(match entries.get(*name) {
                     None => Found::Missing,

@@ -68,7 +68,7 @@ impl<'a> ColumnSearches<'a> {
             self.run.task.checkpoint()?;
             let hits = terms.hits(&stored, &mut reader)?;
             if !hits.all.is_empty() || used_for == SearchUse::Statistics {
-                segments.push((place, hits, reader.removed(stored.listed, &BTreeSet::new()).map_err(failed)?));
+                segments.push((place, hits, stored.excluded(&BTreeSet::new())?));
             }
         }
         drop(reader);

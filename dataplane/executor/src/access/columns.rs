@@ -86,10 +86,9 @@ impl StoredSegment<'_> {
         let stale = &self.set.stale;
         // Either lookup reads a page for each document, so the shorter list is looked up.
         let by_name = numbers.len() < stale.len();
-        if !numbers.is_empty() && (self.listed.removed > 0 || !stale.is_empty() && !by_name) {
+        if !numbers.is_empty() && (self.excludes_some() || !stale.is_empty() && !by_name) {
             let none = BTreeSet::new();
-            let removed =
-                self.set.reader().removed(self.listed, if by_name { &none } else { stale }).map_err(failed)?;
+            let removed = self.excluded(if by_name { &none } else { stale })?;
             numbers.retain(|number| !removed.contains(*number));
         }
         if by_name {

@@ -8,7 +8,8 @@ use phoenixmldb_store::segments::IndexKeys;
 use phoenixmldb_store::segments::journal::{self, Journal};
 use phoenixmldb_store::segments::manifest::{Manifest, Segment};
 use phoenixmldb_store::segments::reader::SegmentReader;
-use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId};
+use phoenixmldb_types::planted::{self, Bug};
+use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, Labels, ShardId};
 use std::collections::BTreeSet;
 
 /// The segments as one view has them.
@@ -20,6 +21,8 @@ pub(crate) struct SegmentSet<'a> {
     pub(crate) segments: Vec<Segment>,
     /// The documents that the segments may have in another version than the reader sees, or not at all.
     pub(crate) stale: BTreeSet<DocumentName>,
+    /// The reader's labels, unless it has those of all documents.
+    pub(super) labels: Option<&'a Labels>,
 }
 
 impl<'a> SegmentSet<'a> {
@@ -40,7 +43,8 @@ impl<'a> SegmentSet<'a> {
         let Some(mut stale) = view.changes_until(newest)? else { return Ok(None) };
         stale.extend(journal::names(snapshot, &keys, journal.start..journal.end).map_err(failed)?);
         stale.extend(view.hidden().cloned());
-        Ok((stale.len() <= STALE_DOCUMENTS_MAX).then_some(Self { snapshot, keys, index, segments, stale }))
+        let labels = (view.is_masked() && !planted::on(Bug::SegmentIgnoresLabel)).then(|| view.mask.labels());
+        Ok((stale.len() <= STALE_DOCUMENTS_MAX).then_some(Self { snapshot, keys, index, segments, stale, labels }))
     }
 
     pub(crate) fn reader(&self) -> SegmentReader<'_> {

@@ -5,8 +5,10 @@ use crate::cache::segments::{Pair, Pairs, SegmentKey, TextTable, cached, each_eq
 use crate::error::{Result, failed};
 use crate::replica::reader::ShardReader;
 use fixedbitset::FixedBitSet;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_store::KvError;
-use phoenixmldb_store::segments::manifest;
+use phoenixmldb_store::segments::texts::DocumentSet;
+use phoenixmldb_store::segments::{labels, manifest};
 use phoenixmldb_types::DocumentName;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -46,11 +48,27 @@ impl StoredSegment<'_> {
         Ok(documents)
     }
 
+    /// The documents that must not count for the reader: those that were removed, those with these names, and those whose labels it lacks.
+    pub(crate) fn excluded(&self, names: &BTreeSet<DocumentName>) -> Result<DocumentSet> {
+        let mut excluded = self.set.reader().removed(self.listed, names).map_err(failed)?;
+        if let Some(covered) = self.set.labels {
+            excluded.add_all(&*cached(&self.reader.caches.segments.hidden, (self.key(), covered.clone()), || {
+                let hidden = labels::hidden(self.set.snapshot, &self.set.keys, self.listed, covered).map_err(failed)?;
+                Ok::<_, TransportError>((Arc::new(hidden), self.listed.documents as usize / 8))
+            })?);
+        }
+        Ok(excluded)
+    }
+
+    /// Whether [`Self::excluded`] has any document without being given a name.
+    pub(crate) const fn excludes_some(&self) -> bool {
+        self.listed.removed > 0 || self.set.labels.is_some()
+    }
+
     /// The documents that the reader sees in the version that the segment has.
     pub(crate) fn visible(&self) -> Result<FixedBitSet> {
         let mut documents = self.in_folder()?;
-        let removed = self.set.reader().removed(self.listed, &self.set.stale).map_err(failed)?;
-        removed
+        self.excluded(&self.set.stale)?
             .members()
             .filter(|number| *number < self.listed.documents)
             .for_each(|number| documents.remove(number as usize));

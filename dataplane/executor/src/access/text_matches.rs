@@ -146,7 +146,7 @@ impl<'a> StoredMatches<'a> {
             return Ok(());
         }
         let table = stored.table()?;
-        let removed = reader.removed(stored.listed, &self.index.stale).map_err(failed)?;
+        let removed = stored.excluded(&self.index.stale)?;
         let selected = table.selected_paths(wanted.path);
         let fields = hits.all.iter().filter(|hit| selected[table.path_of(hit.text)] && !removed.contains(hit.document));
         if !is_statistics {

@@ -5,7 +5,7 @@
 
 use crate::limits::{CONTAINER_CACHE_PERCENT_MAX, CONTAINER_ENTRY_BYTES};
 use phoenixmldb_memory::cache::Cache;
-use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerId, Label, ShardId, Timestamp};
 use std::hash::Hash;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -41,7 +41,19 @@ impl HeapSize for String {
     }
 }
 
-type Place = (ShardId, ContainerId);
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Place {
+    pub(crate) shard: ShardId,
+    pub(crate) container: ContainerId,
+    /// The labels of the documents that the entry leaves out.
+    pub(crate) hidden: Option<Arc<[Label]>>,
+}
+
+impl From<(ShardId, ContainerId)> for Place {
+    fn from((shard, container): (ShardId, ContainerId)) -> Self {
+        Self { shard, container, hidden: None }
+    }
+}
 
 /// `K` tells apart the entries of one container.
 pub(crate) struct ContainerCache<K, T> {
@@ -101,13 +113,16 @@ impl<K: Clone + Eq + Hash + HeapSize, T: HeapSize> ContainerCache<K, T> {
         self.entries.bytes_max()
     }
 
-    pub(crate) fn get(&self, place: Place, key: &K, state: u64) -> Option<CacheEntry<T>> {
-        self.entries.get(&(place, key.clone())).filter(|entry| entry.state == state)
+    pub(crate) fn get(&self, place: impl Into<Place>, key: &K, state: u64) -> Option<CacheEntry<T>> {
+        self.entries.get(&(place.into(), key.clone())).filter(|entry| entry.state == state)
     }
 
     /// Stores an entry unless a newer one is cached, which serves more readers.
-    pub(crate) fn put(&self, place: Place, key: &K, entry: CacheEntry<T>) {
-        let bytes = key.heap_bytes() + size_of::<T>() + entry.value.heap_bytes();
+    pub(crate) fn put(&self, place: impl Into<Place>, key: &K, entry: CacheEntry<T>) {
+        let place = place.into();
+        let label_bytes =
+            place.hidden.iter().flat_map(|all| all.iter()).map(|it| size_of::<Label>() + it.as_str().len());
+        let bytes = label_bytes.sum::<usize>() + key.heap_bytes() + size_of::<T>() + entry.value.heap_bytes();
         let key = (place, key.clone());
         if self.entries.peek(&key).is_none_or(|known| known.state != entry.state || known.at <= entry.at) {
             self.entries.insert(key, entry, bytes);
@@ -115,7 +130,7 @@ impl<K: Clone + Eq + Hash + HeapSize, T: HeapSize> ContainerCache<K, T> {
     }
 
     pub(crate) fn evict_containers(&self, is_deleted: &dyn Fn(ContainerId) -> bool) {
-        self.entries.retain(|((_, container), _)| !is_deleted(*container));
+        self.entries.retain(|(place, _)| !is_deleted(place.container));
     }
 
     pub(crate) fn bytes(&self) -> u64 {
@@ -127,7 +142,7 @@ impl<K: Clone + Eq + Hash + HeapSize, T: HeapSize> ContainerCache<K, T> {
 mod tests {
     use super::*;
 
-    const PLACE: Place = (ShardId(1), ContainerId(1));
+    const PLACE: (ShardId, ContainerId) = (ShardId(1), ContainerId(1));
 
     fn entry(state: u64, at: u64) -> CacheEntry<()> {
         CacheEntry { state, at: Timestamp(at), value: Arc::new(()) }

@@ -10,9 +10,12 @@ use crate::replica::recent_commits::RecentCommits;
 use crate::replica::state::InstallGuard;
 use crate::scale::scaled;
 use phoenixmldb_shard::{meta, read, safe_point};
-use phoenixmldb_store::keyspace::MetaTag;
+use phoenixmldb_store::keyspace::{self, MetaTag};
+use phoenixmldb_store::kv::Caching;
+use phoenixmldb_store::mask::Mask;
 use phoenixmldb_store::tally::{self, Tally};
-use phoenixmldb_store::{KvError, Snapshot, mvcc};
+use phoenixmldb_store::visible::VisibleVersions;
+use phoenixmldb_store::{KvError, Snapshot, label_tallies, mvcc};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 use std::sync::Arc;
 
@@ -78,7 +81,8 @@ impl Counts {
     ) -> Result<Tally, KvError> {
         let last_commit = meta::timestamp(view, place.0, MetaTag::LastCommit)?;
         if let Some(newest) = tally::newest(view, place.0, place.1)?
-            && let Some(counted) = corrected(view, guard.commits(), last_commit, place, (newest, Timestamp::MAX), at)?
+            && let Some(counted) =
+                corrected(view, guard.commits(), last_commit, place, (newest, Timestamp::MAX), at, None)?
         {
             return Ok(counted);
         }
@@ -86,7 +90,7 @@ impl Counts {
         let is_settled = at != Timestamp::MAX;
         let corrected = match self.0.get(place, &(), guard.state(place.1)).filter(|entry| entry.at <= at) {
             Some(entry) if last_commit <= entry.at => return Ok(*entry.value),
-            Some(entry) => corrected(view, guard.commits(), last_commit, place, (*entry.value, entry.at), at)?,
+            Some(entry) => corrected(view, guard.commits(), last_commit, place, (*entry.value, entry.at), at, None)?,
             None => None,
         };
         let counted = corrected.map_or_else(|| mvcc::tally(view, place.0, place.1, at), Ok)?;
@@ -98,6 +102,28 @@ impl Counts {
     }
 }
 
+/// Counts the documents with a prefix that a mask admits. Nothing is cached, because the shard has a tally for each label.
+pub(crate) fn masked(
+    view: &dyn Snapshot,
+    guard: &InstallGuard,
+    place: (ShardId, ContainerId),
+    prefix: &str,
+    at: Timestamp,
+    mask: &Mask,
+) -> Result<Tally, KvError> {
+    let last_commit = meta::timestamp(view, place.0, MetaTag::LastCommit)?;
+    if prefix.is_empty()
+        && let Some(newest) = label_tallies::newest(view, place, mask.labels())?
+        && let Some(counted) =
+            corrected(view, guard.commits(), last_commit, place, (newest, Timestamp::MAX), at, Some(mask))?
+    {
+        return Ok(counted);
+    }
+    VisibleVersions::new(view, keyspace::name_range(place.0, place.1, prefix, None), at, Caching::Keep)
+        .masked(mask)
+        .tally()
+}
+
 /// Corrects the count of another timestamp by the commits in between. `None`: they are too many, or the versions of then are gone.
 fn corrected(
     view: &dyn Snapshot,
@@ -106,6 +132,7 @@ fn corrected(
     (shard, container): (ShardId, ContainerId),
     (mut tally, counted_at): (Tally, Timestamp),
     at: Timestamp,
+    mask: Option<&Mask>,
 ) -> Result<Option<Tally>, KvError> {
     let changed = commits.listed(last_commit, (shard, container), (counted_at.min(at), counted_at.max(at)))?;
     let Some(changed) = changed.filter(|changed| changed.len() <= scaled(COUNT_CORRECTED_MAX)) else { return Ok(None) };
@@ -113,7 +140,10 @@ fn corrected(
         return Ok(None);
     }
     for name in changed {
-        let version = |at| read::info(view, shard, container, &name, at);
+        let version = |at| match mask {
+            Some(mask) => read::masked_info(view, (shard, container), &name, at, mask),
+            None => read::info(view, shard, container, &name, at),
+        };
         tally.replace(version(counted_at)?.as_ref(), version(at)?.as_ref());
     }
     Ok(Some(tally))

@@ -1,11 +1,11 @@
 //! Caches the decoded tables of segments, and which documents two segments share. A segment never changes.
 
-use crate::limits::{SEGMENT_BYTES_MAX, SEGMENT_TABLE_BYTES, UNSHARED_PER_PAIR_MAX};
+use crate::limits::{HIDDEN_DOCUMENTS_BYTES, SEGMENT_BYTES_MAX, SEGMENT_TABLE_BYTES, UNSHARED_PER_PAIR_MAX};
 use crate::vectors::Rows;
 use phoenixmldb_columns::SearchedPath;
 use phoenixmldb_memory::cache::Cache;
-use phoenixmldb_store::segments::texts::{ROOT_PATH, Texts};
-use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId};
+use phoenixmldb_store::segments::texts::{DocumentSet, ROOT_PATH, Texts};
+use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, Labels, ShardId};
 use phoenixmldb_xquery::distribute::field_path::FieldPath;
 use phoenixmldb_xquery::fulltext::inverted::gallop;
 use std::cmp::Ordering;
@@ -180,6 +180,8 @@ pub(crate) struct SegmentCaches {
     /// By the segment of the index, and the ID of that of the columns.
     pub(crate) pairs: Cache<(SegmentKey, u64), Arc<Pairs>>,
     pub(crate) vectors: Cache<SegmentKey, Arc<Rows>>,
+    /// The documents that readers with these labels do not see.
+    pub(crate) hidden: Cache<(SegmentKey, Labels), Arc<DocumentSet>>,
 }
 
 impl SegmentCaches {
@@ -189,6 +191,7 @@ impl SegmentCaches {
             names: Cache::new("segments", table_bytes, SEGMENT_TABLE_BYTES),
             tables: Cache::new("segments", table_bytes, SEGMENT_TABLE_BYTES),
             pairs: Cache::new("segments", table_bytes, SEGMENT_TABLE_BYTES),
+            hidden: Cache::new("segments", table_bytes, HIDDEN_DOCUMENTS_BYTES),
             vectors: Cache::new("vectors", vector_bytes, SEGMENT_BYTES_MAX),
         }
     }
@@ -197,6 +200,7 @@ impl SegmentCaches {
         self.names.retain(|segment| !is_deleted(segment.container));
         self.tables.retain(|segment| !is_deleted(segment.container));
         self.pairs.retain(|(segment, _)| !is_deleted(segment.container));
+        self.hidden.retain(|(segment, _)| !is_deleted(segment.container));
         self.vectors.retain(|segment| !is_deleted(segment.container));
     }
 }

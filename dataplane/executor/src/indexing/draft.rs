@@ -22,12 +22,12 @@ use phoenixmldb_store::segments::merge::MergeSource;
 use phoenixmldb_store::segments::reader::SegmentReader;
 use phoenixmldb_store::segments::update::SegmentUpdate;
 use phoenixmldb_store::segments::writer::{ANY_TERM, SegmentWriter};
-use phoenixmldb_store::segments::{IndexKeys, column_parts};
+use phoenixmldb_store::segments::{IndexKeys, column_parts, labels};
 use phoenixmldb_store::visible::VisibleVersions;
-use phoenixmldb_store::{Cf, KvError, Snapshot};
+use phoenixmldb_store::{Cf, KvError, Snapshot, label_tallies};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::migrations::ColumnFormat;
-use phoenixmldb_types::{ClusterMap, ContainerId, DeclaredIndex, DocumentName, ShardId, Timestamp};
+use phoenixmldb_types::{ClusterMap, ContainerId, DeclaredIndex, DocumentName, Label, ShardId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy)]
@@ -301,7 +301,11 @@ impl<'a> Draft<'a> {
             }
         }
         manifest.segments.retain(|segment| segment.removed < segment.documents);
-        let (documents, inexact, parts) = match self.writer {
+        let labels = match &self.writer {
+            Writer::Index(_, writer) => labels_of(self.source, writer.names())?,
+            Writer::Columns(_, names) => labels_of(self.source, names.iter())?,
+        };
+        let (documents, inexact, mut parts) = match self.writer {
             Writer::Index(_, writer) => (writer.documents(), writer.inexact(), writer.finish()),
             Writer::Columns(writer, names) => {
                 (names.len() as u32, writer.irregular(), column_parts::encode(names, writer.finish().0))
@@ -310,10 +314,27 @@ impl<'a> Draft<'a> {
         if documents > 0 {
             let format = self.source.contents.format();
             manifest.segments.push(Segment { id: manifest.revision, documents, removed: 0, inexact, fill_ppm, format });
+            parts.extend(labels::encode(&labels));
             update.parts = parts;
         }
         Ok(update)
     }
+}
+
+/// The newest labels of some sorted documents; empty if the container has none. A document that a merge has copied in an earlier
+/// version is in the journal, so no reader relies on its label.
+fn labels_of<'n>(
+    source: SegmentSource<'_>,
+    names: impl Iterator<Item = &'n DocumentName>,
+) -> Result<Vec<Label>, KvError> {
+    let SegmentSource { view, shard, container, .. } = source;
+    if label_tallies::labels(view, shard, container)?.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut versions =
+        VisibleVersions::new(view, keyspace::container_range(shard, container), Timestamp::MAX, Caching::Keep);
+    let label = |name| Ok(versions.find(&keyspace::document(shard, container, name))?.unwrap_or_default().label);
+    names.map(label).collect()
 }
 
 /// Where a document is among the segments of a merge.

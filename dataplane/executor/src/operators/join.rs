@@ -8,15 +8,17 @@ use crate::shard_run::ShardRun;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::limits::JOINED_BYTES_MAX;
-use phoenixmldb_protocol::transport::{Read, TransportError};
+use phoenixmldb_protocol::transport::{FragmentRequest, Read, TransportError};
 use phoenixmldb_runtime::threads;
-use phoenixmldb_types::{DocumentName, KeyStep, ShardId};
+use phoenixmldb_types::planted::{self, Bug};
+use phoenixmldb_types::{DocumentName, KeyStep, ShardId, Visibility};
 use phoenixmldb_xdm::{Item, Node, NodeKind, Sequence, Tree};
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
 struct Fetch {
     container: String,
+    visible: Visibility,
     read: Read,
     /// Locked during the fetch, which waits for other nodes.
     documents: tokio::sync::Mutex<Option<std::result::Result<Sequence, CoordinatorError>>>,
@@ -31,19 +33,25 @@ pub(crate) struct Fetches(Mutex<Vec<Weak<Fetch>>>);
 pub(crate) struct JoinedContainers(Vec<Arc<Fetch>>);
 
 impl Fetches {
-    pub(crate) fn share(&self, containers: &[String], read: Read) -> JoinedContainers {
-        let share = |container: &String| {
+    pub(crate) fn share(&self, request: &FragmentRequest) -> JoinedContainers {
+        let read = request.read;
+        let share = |(place, container): (usize, &String)| {
+            let visible = match planted::on(Bug::JoinIgnoresLabels) {
+                true => Visibility::ALL,
+                false => request.joined_visible.get(place).cloned().unwrap_or_default(),
+            };
             let mut all = self.0.lock();
             all.retain(|fetch| fetch.strong_count() > 0);
-            let known =
-                all.iter().filter_map(Weak::upgrade).find(|known| known.container == *container && known.read == read);
+            let is_same =
+                |known: &Arc<Fetch>| (&known.container, &known.visible, known.read) == (container, &visible, read);
+            let known = all.iter().filter_map(Weak::upgrade).find(is_same);
             known.unwrap_or_else(|| {
-                let new = Arc::new(Fetch { container: container.clone(), read, documents: None.into() });
+                let new = Arc::new(Fetch { container: container.clone(), visible, read, documents: None.into() });
                 all.push(Arc::downgrade(&new));
                 new
             })
         };
-        JoinedContainers(containers.iter().map(share).collect())
+        JoinedContainers(request.joined.iter().enumerate().map(share).collect())
     }
 }
 
@@ -139,7 +147,7 @@ fn read_joined(
     let coordinator = run.reader.replica.coordinator.as_ref().filter(|_| fetch.read.timestamp().is_some());
     let reason = || format!("{} cannot be fetched on this node", fetch.container);
     let coordinator = coordinator.ok_or_else(|| CoordinatorError::Internal { what: "joining", reason: reason() })?;
-    coordinator.joined_documents(&fetch.container, shard, fetch.read, run.invocation.deadline)
+    coordinator.joined_documents(&fetch.container, &fetch.visible, shard, fetch.read, run.invocation.deadline)
 }
 
 fn fetched(run: &ShardRun<'_>, fetch: &Fetch) -> Result<Sequence> {

@@ -11,10 +11,11 @@ use parking_lot::Mutex;
 use phoenixmldb_protocol::transport::{ShardChanges, ShardChangesRequest, Version};
 use phoenixmldb_runtime::blocking::run_blocking;
 use phoenixmldb_store::commit_order::{Position, Window};
-use phoenixmldb_store::mvcc::Record;
-use phoenixmldb_store::{Cf, Kv, Snapshot, keyspace};
+use phoenixmldb_store::mask::Mask;
+use phoenixmldb_store::mvcc::{self, Record};
+use phoenixmldb_store::{Cf, Kv, KvError, Snapshot, keyspace};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{DocumentName, ShardId, Timestamp};
+use phoenixmldb_types::{DocumentName, Labels, ShardId, Timestamp};
 use std::ops::Range;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -27,8 +28,31 @@ const LOOKUP_COST_BYTES: usize = 256;
 pub fn version_of(name: DocumentName, record: &Record) -> Version {
     match record {
         Record::Put(info) => Version::Put(stored(name, info)),
-        Record::Delete { commit_ts, is_expiry, .. } => Version::Delete { name, at: *commit_ts, is_expiry: *is_expiry },
+        Record::Delete { commit_ts, is_expiry, label, author, .. } => Version::Delete {
+            name,
+            at: *commit_ts,
+            is_expiry: *is_expiry,
+            label: label.clone(),
+            author: author.clone(),
+        },
     }
+}
+
+/// What a record is to a consumer. A document that becomes hidden is deleted, so that the consumer removes its copy.
+fn event(
+    view: &dyn Snapshot,
+    mask: &Mask,
+    document: &[u8],
+    name: DocumentName,
+    record: &Record,
+) -> std::result::Result<Option<Version>, KvError> {
+    let is_covered = mask.labels().covers(record.label());
+    let Record::Put(info) = record else { return Ok(is_covered.then(|| version_of(name, record))) };
+    if is_covered {
+        return Ok(mask.admits(view, document, info)?.then(|| version_of(name, record)));
+    }
+    let before = mvcc::record_at(view, document, info.commit_ts.prev())?.and_then(Record::into_put);
+    Ok(before.filter(|before| mask.labels().covers(&before.label)).map(|_| Version::deletion(name, info.commit_ts)))
 }
 
 /// The keys that a window was scanned from.
@@ -131,18 +155,42 @@ impl FeedReader<'_> {
     }
 
     pub async fn read(&self, request: &ShardChangesRequest) -> Result<ShardChanges> {
+        let mut changes = self.read_page(request).await?;
+        // A position within a commit has the name of a document, which reaches the caller in its cursor.
+        while request.visible.labels != Labels::All
+            && changes.complete.name.is_some()
+            && changes.complete != request.after
+        {
+            match changes.versions.last() {
+                Some(last) => return Ok(ShardChanges { complete: last.position(), ..changes }),
+                None if request.count == 0 => changes.complete = request.after.clone(),
+                None => {
+                    let after = changes.complete;
+                    changes = self.read_page(&ShardChangesRequest { after: after.clone(), ..request.clone() }).await?;
+                    if changes.complete == after {
+                        changes.complete = request.after.clone();
+                    }
+                }
+            }
+        }
+        Ok(changes)
+    }
+
+    async fn read_page(&self, request: &ShardChangesRequest) -> Result<ShardChanges> {
         let until = request.until.min(self.resolved);
         let Window { end, versions: positions, .. } = self.find(request, until).await?;
         let view = self.view(request)?;
+        let mask = Mask::new(&*view, (self.shard, request.container), &request.visible).map_err(failed)?;
         let load = |Position { at, name }| {
             let name: DocumentName = name.ok_or_else(|| failed("a version has no name"))?;
-            let key = keyspace::version(&keyspace::document(self.shard, request.container, &name), at);
-            let record = view.get(Cf::Write, &key).map_err(failed)?;
+            let document = keyspace::document(self.shard, request.container, &name);
+            let record = view.get(Cf::Write, &keyspace::version(&document, at)).map_err(failed)?;
             let record = record.ok_or_else(|| failed(format!("the version {at} of {name} is missing")))?;
-            Ok(version_of(name, &Record::decode(&record, at).map_err(failed)?))
+            event(&*view, &mask, &document, name, &Record::decode(&record, at).map_err(failed)?).map_err(failed)
         };
         let mut versions: Vec<Version> = run_blocking(positions.len() * LOOKUP_COST_BYTES, || {
-            positions.into_iter().take_while(|position| position.at <= until).map(load).collect::<Result<_>>()
+            let loaded = positions.into_iter().take_while(|position| position.at <= until).map(load);
+            loaded.filter_map(Result::transpose).collect::<Result<_>>()
         })?;
         if planted::on(Bug::FeedHidesBinary) {
             versions.retain(|version| version.as_put().is_none_or(|stored| stored.media_type.is_none()));

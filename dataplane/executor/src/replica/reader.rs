@@ -1,12 +1,13 @@
 //! Reads the documents of a container in one replica at a timestamp, through the caches. Binary documents are not part
-//! of a collection, so they are left out here, and no access path or cache ever sees one.
+//! of a collection, so they are left out here, and no access path or cache ever sees one. The same holds for the documents whose
+//! labels the caller lacks.
 
 use super::repair::StoredVersion;
 use super::shared_snapshot::{OwnedSnapshot, SharedSnapshot};
 use super::state::{InstallGuard, check_view};
 use crate::cache::Caches;
-use crate::cache::container::{CacheEntry, ContainerCache, HeapSize};
-use crate::cache::counts::DocumentsAndBytes;
+use crate::cache::container::{CacheEntry, ContainerCache, HeapSize, Place};
+use crate::cache::counts::{self, DocumentsAndBytes};
 use crate::cache::dead_ranges::KeySpace;
 use crate::cache::documents::{CachedDocument, DocumentRef};
 use crate::error::{Result, failed};
@@ -27,13 +28,16 @@ use phoenixmldb_store::cursor::ReadAhead;
 use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::keyspace::MetaTag;
 use phoenixmldb_store::kv::{Caching, Cursor};
+use phoenixmldb_store::mask::Mask;
 use phoenixmldb_store::mvcc::VersionInfo;
 use phoenixmldb_store::outline::WantedByFormat;
+use phoenixmldb_store::tally::Tally;
 use phoenixmldb_store::visible::{VisibleVersions, seek_version};
 use phoenixmldb_store::{Cf, EncodedDocument, Kv, KvError, Snapshot, keyspace, mvcc, tally};
 use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
+use phoenixmldb_types::planted::{self, Bug};
+use phoenixmldb_types::{ContainerId, DocumentName, Labels, ShardId, Timestamp, Visibility};
 use phoenixmldb_xdm::{EventSink, Sequence, Tree};
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -52,6 +56,8 @@ pub fn stored(name: DocumentName, info: &VersionInfo) -> Stored {
         content_hash: info.content_hash,
         placed_by: info.placed_by,
         media_type: info.media_type.clone(),
+        label: info.label.clone(),
+        author: info.author.clone(),
     }
 }
 
@@ -74,6 +80,9 @@ pub struct ShardReader {
     folder: String,
     /// Sorted names that the reader does not see, because its transaction has changed the documents.
     hidden: Arc<[DocumentName]>,
+    visible: Visibility,
+    /// After an error, no view can be taken.
+    mask: std::sync::OnceLock<Result<Mask>>,
     snapshot: Arc<SharedSnapshot>,
     /// How many views it has taken.
     views: AtomicU64,
@@ -85,6 +94,7 @@ pub struct ShardReader {
 /// A view of the database that has every version the reader may see. Drop it soon: it keeps old files on the disk.
 pub(crate) struct View<'a> {
     reader: &'a ShardReader,
+    pub(crate) mask: &'a Mask,
     pub(crate) snapshot: Arc<OwnedSnapshot>,
 }
 
@@ -156,8 +166,10 @@ pub(crate) enum Content {
 
 impl ShardReader {
     #[must_use]
-    pub fn new(replica: ReadyReplica, container: ContainerId, caches: Arc<Caches>) -> Self {
+    pub fn new(replica: ReadyReplica, container: ContainerId, visible: &Visibility, caches: Arc<Caches>) -> Self {
         Self {
+            visible: visible.clone(),
+            mask: Default::default(),
             replica,
             container,
             folder: String::new(),
@@ -209,13 +221,29 @@ impl ShardReader {
         }
         let snapshot = self.snapshot.get(&self.replica.kv);
         check_view(&*snapshot, &self.replica.guard, self.place(), self.replica.read_ts)?;
-        Ok(View { reader: self, snapshot })
+        Ok(View { reader: self, mask: self.mask().map_err(Clone::clone)?, snapshot })
     }
 
     /// Whether the reader may use and fill the caches of containers. A read of the newest versions may not, because it
     /// cannot tell which commits it has missed. Nor may one that leaves out documents: the entries describe whole containers.
     pub(crate) fn may_cache(&self) -> bool {
-        self.caches.auto_index && self.replica.read_ts != Timestamp::MAX && !self.has_folder() && self.hidden.is_empty()
+        self.caches.auto_index
+            && self.replica.read_ts != Timestamp::MAX
+            && !self.has_folder()
+            && self.hidden.is_empty()
+            && self.mask().is_ok_and(|mask| !mask.checks_current())
+    }
+
+    fn mask(&self) -> std::result::Result<&Mask, &phoenixmldb_protocol::transport::TransportError> {
+        self.mask
+            .get_or_init(|| Mask::new(&*self.replica.kv.latest(), self.place(), &self.visible).map_err(failed))
+            .as_ref()
+    }
+
+    /// Where the reader's entries are cached.
+    fn cache_place(&self) -> Place {
+        let hidden = self.mask().ok().and_then(Mask::hidden).filter(|_| !planted::on(Bug::CacheIgnoresLabels));
+        Place { hidden: hidden.cloned(), ..self.place().into() }
     }
 
     /// An entry for this container, which may be outdated; see [`View::changes_since`].
@@ -224,7 +252,7 @@ impl ShardReader {
         K: Clone + Eq + Hash + HeapSize,
         T: HeapSize,
     {
-        self.may_cache().then(|| cache.get(self.place(), key, self.replica.guard.state(self.container)))?
+        self.may_cache().then(|| cache.get(self.cache_place(), key, self.replica.guard.state(self.container)))?
     }
 
     /// Caches a value that describes the container as this reader sees it.
@@ -237,7 +265,7 @@ impl ShardReader {
         let ReadyReplica { guard, read_ts, .. } = &self.replica;
         if self.may_cache() && guard.is_intact() {
             cache.put(
-                self.place(),
+                self.cache_place(),
                 key,
                 CacheEntry { state: guard.state(self.container), at: *read_ts, value: value.clone() },
             );
@@ -267,16 +295,12 @@ impl ShardReader {
         let mut dead = reader.dead_keys(&view, KeySpace::Versions);
         let range = keyspace::name_range(reader.replica.shard, reader.container, folders.prefix, after);
         let versions = VisibleVersions::new(&*view.snapshot, range, reader.replica.read_ts, Caching::Keep);
-        versions.skipping(dead.ranges.get_mut()).list(folders, limit).map_err(failed)
+        versions.masked(view.mask).skipping(dead.ranges.get_mut()).list(folders, limit).map_err(failed)
     }
 
     /// As [`Self::count`], including binary documents.
     pub fn count_all(&self) -> Result<DocumentsAndBytes> {
-        let view = self.view()?;
-        self.caches
-            .counts
-            .count(&*view.snapshot, &self.replica.guard, self.place(), self.replica.read_ts)
-            .map_err(failed)
+        Ok(self.view()?.tally()?.all)
     }
 
     /// A count of the whole container that costs nothing, and may be of another timestamp.
@@ -418,18 +442,30 @@ impl<'a> View<'a> {
     }
 
     fn count_without<'n>(&self, left_out: impl Iterator<Item = &'n DocumentName>) -> Result<DocumentsAndBytes> {
-        let ShardReader { replica, container, folder, caches, .. } = self.reader;
-        let tally = if self.reader.has_folder() {
-            mvcc::tally_with_prefix(&*self.snapshot, replica.shard, *container, folder, replica.read_ts)
-        } else {
-            caches.counts.tally(&*self.snapshot, &replica.guard, self.reader.place(), replica.read_ts)
-        };
-        let mut tally = tally.map_err(failed)?;
+        let mut tally = self.tally()?;
         for name in left_out {
-            let info = read::info(&*self.snapshot, replica.shard, *container, name, replica.read_ts).map_err(failed)?;
-            tally.replace(info.as_ref(), None);
+            let info =
+                read::masked_info(&*self.snapshot, self.reader.place(), name, self.reader.replica.read_ts, self.mask);
+            tally.replace(info.map_err(failed)?.as_ref(), None);
         }
         Ok(tally.parsed)
+    }
+
+    /// Whether the reader may lack the label of a document. Labels can appear during a read of the newest versions.
+    pub(crate) fn is_masked(&self) -> bool {
+        let may_gain_labels = self.reader.replica.read_ts == Timestamp::MAX && *self.mask.labels() != Labels::All;
+        self.mask.hidden().is_some() || self.mask.checks_current() || may_gain_labels
+    }
+
+    fn tally(&self) -> Result<Tally> {
+        let ShardReader { replica, container, folder, caches, .. } = self.reader;
+        let (snapshot, place) = (&*self.snapshot, self.reader.place());
+        let tally = match (self.is_masked(), self.reader.has_folder()) {
+            (true, _) => counts::masked(snapshot, &replica.guard, place, folder, replica.read_ts, self.mask),
+            (false, true) => mvcc::tally_with_prefix(snapshot, replica.shard, *container, folder, replica.read_ts),
+            (false, false) => caches.counts.tally(snapshot, &replica.guard, place, replica.read_ts),
+        };
+        tally.map_err(failed)
     }
 
     /// The names in the reader's folder that it does not see.
@@ -453,11 +489,12 @@ impl<'a> View<'a> {
         }
         let (shard, container) = self.reader.place();
         let at = self.reader.replica.read_ts;
-        let sought =
-            self.with_cursor(Cf::Write, |cursor| seek_version(cursor, &keyspace::document(shard, container, name), at));
+        let document = keyspace::document(shard, container, name);
+        let sought = self.with_cursor(Cf::Write, |cursor| seek_version(cursor, &document, at));
         let info =
             sought.map_or_else(|| read::info(&*self.snapshot, shard, container, name, at), Ok).map_err(failed)?;
         let info = info.filter(|info| info.media_type.is_none());
+        let info = self.mask.filter(&*self.snapshot, &document, info).map_err(failed)?;
         Ok(info.map(|info| DocumentVersion { name: name.clone(), info }))
     }
 
@@ -485,7 +522,8 @@ impl<'a> View<'a> {
         let after = remaining.after.as_ref().map(DocumentName::as_str);
         let range = keyspace::name_range(shard, container, &self.reader.folder, after);
         let mut dead = remaining.names.is_none().then(|| self.reader.dead_keys(self, KeySpace::Versions));
-        let mut versions = VisibleVersions::new(&*self.snapshot, range, self.reader.replica.read_ts, caching);
+        let mut versions =
+            VisibleVersions::new(&*self.snapshot, range, self.reader.replica.read_ts, caching).masked(self.mask);
         if let Some(dead) = &mut dead {
             versions = versions.skipping(dead.ranges.get_mut());
         }

@@ -5,6 +5,27 @@ use super::codes::{HEADER_BYTES, Probe, row_bytes, signs};
 use bytes::Bytes;
 use fearless_simd::{Level, dispatch};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// Every instruction set that this processor has.
+fn levels() -> Vec<Level> {
+    let best = Level::new();
+    #[cfg(target_arch = "x86_64")]
+    let lower = [best.as_avx2().map(Level::Avx2), best.as_sse4_2().map(Level::Sse4_2)];
+    #[cfg(not(target_arch = "x86_64"))]
+    let lower = [None];
+    lower.into_iter().flatten().chain([best, Level::baseline()]).collect()
+}
+
+/// The best instruction set. Development builds take each in turn, so that every test of a search covers all kernels.
+fn level() -> Level {
+    static SCANS: AtomicUsize = AtomicUsize::new(0);
+    if !cfg!(debug_assertions) {
+        return Level::new();
+    }
+    let levels = levels();
+    levels[SCANS.fetch_add(1, Ordering::Relaxed) % levels.len()]
+}
 
 /// The rows of a segment.
 pub(crate) struct Rows {
@@ -53,7 +74,7 @@ impl Rows {
 
     /// Those of some rows that have a vector, each with the most that its similarity can be.
     pub(crate) fn bounds(&self, probe: &Probe, numbers: &[u32]) -> Vec<(u32, f32)> {
-        self.bounds_at(Level::new(), probe, numbers)
+        self.bounds_at(level(), probe, numbers)
     }
 
     fn bounds_at(&self, level: Level, probe: &Probe, numbers: &[u32]) -> Vec<(u32, f32)> {
@@ -64,7 +85,7 @@ impl Rows {
 
     /// For each of some rows, in how many dimensions it has another sign than the query.
     pub(crate) fn distances(&self, probe: &Probe, numbers: &[u32]) -> Vec<u16> {
-        self.distances_at(Level::new(), probe, numbers)
+        self.distances_at(level(), probe, numbers)
     }
 
     fn distances_at(&self, level: Level, probe: &Probe, numbers: &[u32]) -> Vec<u16> {
@@ -84,16 +105,6 @@ mod tests {
     use phoenixmldb_xquery::limits::VECTOR_DIMENSIONS_MAX;
     use phoenixmldb_xquery::vectors::cosine;
     use proptest::prelude::*;
-
-    /// Every instruction set that this processor has.
-    fn levels() -> Vec<Level> {
-        let best = Level::new();
-        #[cfg(target_arch = "x86_64")]
-        let lower = [best.as_avx2().map(Level::Avx2), best.as_sse4_2().map(Level::Sse4_2)];
-        #[cfg(not(target_arch = "x86_64"))]
-        let lower = [None];
-        lower.into_iter().flatten().chain([best, Level::baseline()]).collect()
-    }
 
     /// The bound of each kernel is the same, and the similarity is below it by at most `slack`.
     fn check(stored: &[f32], wanted: &[f32], slack: f64) {

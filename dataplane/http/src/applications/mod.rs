@@ -35,7 +35,13 @@ impl Author {
         let identity = services.authenticate().await?;
         let access = catalog.access();
         let user = Some(identity.user).filter(|user| !user.is_empty());
-        let caller = if identity.open { Caller::unrestricted() } else { Arc::new(Caller::of(&access, user)) };
+        let token = phoenixmldb_access::Token {
+            name: identity.name,
+            groups: identity.groups.into_iter().collect(),
+            ends_ms: None,
+        };
+        let caller =
+            if identity.open { Caller::unrestricted() } else { Arc::new(Caller::with_token(&access, user, token)) };
         Ok(Self { services: services.clone(), catalog: catalog.clone(), access, caller })
     }
 

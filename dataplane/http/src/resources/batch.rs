@@ -72,6 +72,7 @@ struct Put<'a> {
     content: Option<String>,
     content_base64: Option<String>,
     media_type: Option<String>,
+    label: Option<String>,
     #[serde(borrow)]
     metadata: Option<&'a RawValue>,
     if_version: Option<String>,
@@ -108,6 +109,7 @@ fn step(text: &str, what: &str) -> Result<Step, Problem> {
             Step::Put(TransactionPutRequest {
                 container: put.container,
                 name: put.name,
+                label: put.label,
                 content: content.into(),
                 media_type: checked_media_type(put.media_type, what)?,
                 metadata: json::parse_member(put.metadata, "metadata")?.map(|values| Metadata { values }),

@@ -32,6 +32,7 @@ struct Line<'a> {
     content: Option<String>,
     content_base64: Option<String>,
     media_type: Option<String>,
+    label: Option<String>,
     #[serde(borrow)]
     metadata: Option<&'a RawValue>,
 }
@@ -56,6 +57,7 @@ fn parse_line(bytes: &[u8], kind: &ContentType, number: u64) -> Result<Option<Ne
     let media_type = checked_media_type(line.media_type, &what)?;
     Ok(Some(NewDocument {
         media_type,
+        label: line.label,
         name: line.name,
         content: content.into(),
         metadata: metadata.map(|values| Metadata { values }),
@@ -116,7 +118,7 @@ impl Loader<'_> {
     async fn send(&self, documents: Vec<NewDocument>, write_id: Option<WriteId>) -> Result<Vec<PutResult>, Problem> {
         let container = self.context.container();
         let client = self.context.services.for_bulk_load();
-        if let [NewDocument { name, content, metadata, media_type }] = &documents[..]
+        if let [NewDocument { name, content, metadata, media_type, label }] = &documents[..]
             && content.len() > BATCH_BYTES_MAX
         {
             let request =
@@ -125,6 +127,7 @@ impl Loader<'_> {
                 content: content.clone(),
                 metadata: metadata.clone(),
                 media_type: media_type.clone(),
+                label: label.clone(),
                 ..request
             };
             return match client.put_document(request).await.map_err(Problem::from) {
@@ -230,10 +233,12 @@ pub(super) const MEDIA_TYPES: [&str; 2] = [NDJSON, "application/jsonl"];
 pub(super) async fn load(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
     let kind = ContentType::of(&context.headers);
     let parameter = ["binary", "transaction"].into_iter().find(|name| context.parameters.text(name).is_some());
-    let header = Some("Phoenixml-Metadata").filter(|name| context.headers.contains_key(*name));
+    let header = ["Phoenixml-Label", "Phoenixml-Metadata"].into_iter().find(|name| context.headers.contains_key(*name));
     if let Some(name) = parameter.or(header) {
         let problem = Problem::invalid(format!("a bulk load does not support {name}"));
-        return Err(problem.help("give each line its own metadata and mediaType; for a transaction, use /v1/batch"));
+        return Err(
+            problem.help("give each line its own label, metadata and mediaType; for a transaction, use /v1/batch")
+        );
     }
     if body.has_digest() {
         let problem = Problem::invalid("a bulk load stores documents before its end, so it cannot verify a digest");

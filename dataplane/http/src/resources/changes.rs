@@ -35,6 +35,8 @@ fn version_view(version: &DocumentVersion) -> Value {
         "contentHash": format!("{:016x}", version.content_hash),
         "mediaType": non_empty(&version.media_type),
         "expired": version.expired,
+        "label": non_empty(version.label()),
+        "author": version.author.as_ref().map(crate::views::author),
     }))
 }
 

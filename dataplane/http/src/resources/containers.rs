@@ -17,6 +17,7 @@ use phoenixmldb_proto::v1::{
     DeleteContainerRequest, GetContainerRequest, ListContainersRequest, RenameContainerRequest, SetRulesRequest,
     UpdateContainerRequest,
 };
+use phoenixmldb_types::Label;
 use phoenixmldb_types::retention::check_period;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
@@ -43,6 +44,8 @@ struct Rename {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Settings {
+    #[serde(default)]
+    add_labels: Vec<String>,
     #[serde(default, deserialize_with = "period")]
     history_ms: Option<u64>,
     #[serde(default, deserialize_with = "period")]
@@ -70,6 +73,7 @@ fn view(info: ContainerInfo, has_counts: bool) -> Value {
         "compact": placement.compact.then_some(true),
         "placementGroup": non_empty(&placement.group),
         "colocated": Some(info.colocated).filter(|names| !names.is_empty()),
+        "labels": Some(info.labels).filter(|labels| !labels.is_empty()),
         "historyMs": settings.history_ms,
         "expireAfterMs": settings.expire_after_ms,
         "createdMs": info.created_ms,
@@ -163,28 +167,34 @@ pub(crate) async fn create(context: Context, mut body: RequestBody) -> Result<Re
 pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
     let kind = ContentType::of(&context.headers);
     kind.require(&context.method, &[MERGE_PATCH, JSON])?;
-    let Settings { history_ms, expire_after_ms, rules } =
+    let Settings { add_labels, history_ms, expire_after_ms, rules } =
         json::parse(&body.read_text(&kind).await?, "the request body")?;
     let confirm = context.parameters.flag("confirm")?;
     let settings = Some(ContainerSettings { history_ms, expire_after_ms });
-    if let change @ Some(_) = rules.into_change(&["historyMs", "expireAfterMs"])? {
+    if let change @ Some(_) = rules.into_change(&["addLabels", "historyMs", "expireAfterMs"])? {
         // The two calls are not atomic, so the second must not fail for its input.
         [history_ms, expire_after_ms]
             .into_iter()
             .flatten()
             .try_for_each(|ms| check_period(ms).map(drop))
             .map_err(Problem::invalid)?;
+        add_labels
+            .iter()
+            .try_for_each(|label| Label::parse(label).map(drop))
+            .map_err(|error| Problem::invalid(error.to_string()))?;
         let has_periods = history_ms.or(expire_after_ms).is_some();
         if has_periods && !confirm {
             let check = UpdateContainerRequest { name: context.container(), check: settings, ..Default::default() };
             context.services.update_container(check).await?;
         }
         let set = rules::set(&context, SetRulesRequest { change, ..SetRulesRequest::default() }).await?;
-        if !has_periods {
+        if !has_periods && add_labels.is_empty() {
             return Ok(json::ok(&view(set.container.unwrap_or_default(), false)));
         }
     }
-    let mut request = UpdateContainerRequest { name: context.container(), settings, confirm, ..Default::default() };
+    let settings = settings.filter(|_| add_labels.is_empty() || history_ms.or(expire_after_ms).is_some());
+    let mut request =
+        UpdateContainerRequest { name: context.container(), settings, confirm, add_labels, ..Default::default() };
     request.call_id = call_id(&context, &request).await?;
     let outcome = context.services.update_container(request).await?.into_inner();
     Ok(json::ok(&view(outcome.container.unwrap_or_default(), false)))

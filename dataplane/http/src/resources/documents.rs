@@ -136,6 +136,9 @@ impl Download {
         if let Some(info) = &self.head.document {
             let unnamed = DocumentInfo { container: String::new(), name: String::new(), ..info.clone() };
             response.headers_mut().insert("phoenixml-document", json::header_value(&views::document(&unnamed)));
+            if let Some(label) = views::non_empty(info.label()).and_then(|label| HeaderValue::try_from(label).ok()) {
+                response.headers_mut().insert("phoenixml-label", label);
+            }
         }
     }
 
@@ -243,7 +246,16 @@ async fn put_in_transaction(
         content.extend_from_slice(&chunk);
     }
     let PutDocumentRequest {
-        container, name, overwrite, if_version, write_id, metadata, media_type, content_type, ..
+        container,
+        name,
+        overwrite,
+        if_version,
+        write_id,
+        metadata,
+        media_type,
+        content_type,
+        label,
+        ..
     } = put;
     let content = content.into();
     let request = TransactionPutRequest {
@@ -257,6 +269,7 @@ async fn put_in_transaction(
         metadata,
         media_type,
         content_type,
+        label,
     };
     let outcome = context.services.transaction_put(request).await?.into_inner();
     Ok(PutDocumentResponse { document: outcome.document, created: false })
@@ -316,7 +329,14 @@ async fn store(context: &Context, put: PutDocumentRequest, text: DocumentText) -
     let media_type = text.media_type.as_ref().map(ToString::to_string).unwrap_or_default();
     let metadata = context.header("Phoenixml-Metadata")?.map(|text| json::parse(text, "the header Phoenixml-Metadata"));
     let metadata = metadata.transpose()?.map(|values| Metadata { values });
-    let put = PutDocumentRequest { metadata, media_type, content_type: text.content_type(), ..put };
+    // Clients and proxies drop empty headers, and a script with an unset variable must not publish a document.
+    let label = match context.header("Phoenixml-Label")? {
+        Some("") => {
+            return Err(Problem::invalid("the header Phoenixml-Label is empty").help("send a label, or - for none"));
+        }
+        label => label.map(|label| if label == "-" { "" } else { label }.to_owned()),
+    };
+    let put = PutDocumentRequest { label, metadata, media_type, content_type: text.content_type(), ..put };
     let outcome = match context.transaction()? {
         Some(transaction_id) => Box::pin(put_in_transaction(context, transaction_id, put, text)).await?,
         None => put_directly(context, put, text).await?,

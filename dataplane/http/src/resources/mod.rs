@@ -1,5 +1,6 @@
 //! The handlers of the operations in the OpenAPI document, and of stored endpoints.
 
+pub(crate) mod access;
 pub(crate) mod app;
 pub(crate) mod applications;
 pub(crate) mod batch;

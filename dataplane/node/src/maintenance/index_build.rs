@@ -314,6 +314,7 @@ mod tests {
             name_vacated_at: None,
             name_held_during: None,
             has_scalar_keys: false,
+            labels: Default::default(),
             retention: Default::default(),
             rules: Default::default(),
         };
@@ -323,7 +324,12 @@ mod tests {
             let text = format!("<v>{}</v>", number % 10);
             let document = EncodedDocument::from_xml(text.as_bytes(), &ParseOptions::default()).unwrap();
             let name = DocumentName::parse(&format!("{number:06}")).unwrap();
-            let put = WriteOp { name, precondition: Precondition::Any, change: Change::Put(document) };
+            let put = WriteOp {
+                name,
+                precondition: Precondition::Any,
+                change: Change::Put(document),
+                actor: Default::default(),
+            };
             let (epoch, container, commit_ts) = (Epoch(0), container.id, Timestamp(number + 1));
             carry_out(&kv, &ShardCommand::Write { epoch, container, commit_ts, session: None, ops: vec![put] });
         }
@@ -367,6 +373,7 @@ mod tests {
             name_vacated_at: None,
             name_held_during: None,
             has_scalar_keys: false,
+            labels: Default::default(),
             retention: Default::default(),
             rules: Default::default(),
         };

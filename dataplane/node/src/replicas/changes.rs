@@ -12,6 +12,7 @@ use phoenixmldb_raft::{GroupError, RaftGroup, blocking};
 use phoenixmldb_shard::{meta, retention};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Scan;
+use phoenixmldb_store::mask::Mask;
 use phoenixmldb_store::mvcc::{self, Record};
 use phoenixmldb_store::{Cf, KvError, Snapshot};
 use phoenixmldb_types::planted::{self, Bug};
@@ -66,7 +67,7 @@ impl Replicas {
         shard: ShardId,
         request: &ShardVersionsRequest,
     ) -> Result<ShardVersions, TransportError> {
-        let &ShardVersionsRequest { container, ref scope, at, is_stale, count } = request;
+        let &ShardVersionsRequest { container, ref visible, ref scope, at, is_stale, count } = request;
         let locks = match scope {
             VersionScope::Document(name) => LockScope::Document(container, name),
             VersionScope::All { .. } => LockScope::Names(container, ""),
@@ -76,7 +77,8 @@ impl Replicas {
         let view = self.kv.snapshot();
         check_view(&*view, &guard, (shard, container), Timestamp::MAX)?;
         let floor = retention::floor(&*view, shard, container).map_err(|error| failed(&error))?;
-        let retained = Retained { view: &*view, shard, container, floor, at, count: count as usize };
+        let mask = &Mask::new(&*view, (shard, container), visible).map_err(|error| failed(&error))?;
+        let retained = Retained { view: &*view, mask, shard, container, floor, at, count: count as usize };
         let versions = match scope {
             VersionScope::Document(name) => retained.newest_first(name),
             VersionScope::All { after } => blocking(|| retained.all_after(after.as_ref())),
@@ -88,6 +90,7 @@ impl Replicas {
 /// Lists up to `count` of the versions that readers from `floor` to `at` see.
 struct Retained<'a> {
     view: &'a dyn Snapshot,
+    mask: &'a Mask,
     shard: ShardId,
     container: ContainerId,
     floor: Timestamp,
@@ -104,18 +107,23 @@ impl Retained<'_> {
         Ok(keyspace::version(&document, self.at)..keyspace::version(&document, excluded))
     }
 
-    fn decode(name: &DocumentName, pairs: Scan<'_>, count: usize) -> Result<Vec<Version>, KvError> {
+    fn decode(&self, name: &DocumentName, mut pairs: Scan<'_>, count: usize) -> Result<Vec<Version>, KvError> {
         let mut versions = Vec::new();
-        for pair in pairs.take(count) {
-            let (key, value) = pair?;
-            versions.push(version_of(name.clone(), &Record::decode(&value, keyspace::split_version(&key)?.1)?));
+        while versions.len() < count
+            && let Some((key, value)) = pairs.next().transpose()?
+        {
+            let (document, at) = keyspace::split_version(&key)?;
+            let record = Record::decode(&value, at)?;
+            if self.mask.admits_record(self.view, document, &record)? {
+                versions.push(version_of(name.clone(), &record));
+            }
         }
         Ok(versions)
     }
 
     fn newest_first(&self, name: &DocumentName) -> Result<Vec<Version>, KvError> {
         let keys = self.keys(name, Timestamp::ZERO)?;
-        if keys.is_empty() { Ok(Vec::new()) } else { Self::decode(name, self.view.scan(Cf::Write, keys), self.count) }
+        if keys.is_empty() { Ok(Vec::new()) } else { self.decode(name, self.view.scan(Cf::Write, keys), self.count) }
     }
 
     fn all_after(&self, after: Option<&(DocumentName, Timestamp)>) -> Result<Vec<Version>, KvError> {
@@ -126,7 +134,7 @@ impl Retained<'_> {
                 let keys = self.keys(name, *after)?;
                 if !keys.is_empty() {
                     let oldest_first = self.view.scan_backwards(Cf::Write, keys);
-                    versions.extend(Self::decode(name, oldest_first, self.count - versions.len())?);
+                    versions.extend(self.decode(name, oldest_first, self.count - versions.len())?);
                 }
             }
             let rest =

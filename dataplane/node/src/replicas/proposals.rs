@@ -51,7 +51,7 @@ impl ProposalTable {
     /// `shared` is this table. The proposals stay until the result is dropped.
     pub(crate) fn add(&mut self, shared: Proposals, write: u64, start_ts: Timestamp, intents: Vec<Intent>) -> Link {
         self.last_write = Some(write);
-        let add = |Intent { container, name, change }: Intent| {
+        let add = |Intent { container, name, change, .. }: Intent| {
             let proposal = Proposal { write, start_ts, change: Arc::new(change) };
             self.by_document.entry((container, name.clone())).or_default().push(proposal);
             (container, name)
@@ -95,7 +95,7 @@ mod tests {
         let table = Proposals::default();
         let (container, name) = (ContainerId(1), DocumentName::parse("a").unwrap());
         let propose = |write| {
-            let intent = Intent { container, name: name.clone(), change: Change::Delete };
+            let intent = Intent { container, name: name.clone(), change: Change::Delete, actor: Default::default() };
             table.lock().add(table.clone(), write, Timestamp(write), vec![intent])
         };
         let confirms = |seen| table.lock().confirms(&Basis { container, name: name.clone(), seen });

@@ -16,8 +16,8 @@ use crate::transactions::locks::LockScope;
 use futures::{FutureExt, TryFutureExt, future};
 use phoenixmldb_executor::{InstallGuard, Invocation, NameScope, ReadyReplica, StoredVersion, check_view, stored};
 use phoenixmldb_protocol::transport::{
-    BatchRead, BatchReadRequest, BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart,
-    FragmentStream, PageRequest, Read, Served, ShardPage, Stored, TransportError,
+    BatchRead, BatchReadRequest, BlocksRequest, DocumentStream, FragmentRequest, FragmentStart, FragmentStream,
+    PageRequest, Read, ReadRequest, Served, ShardPage, Stored, TransportError,
 };
 use phoenixmldb_raft::{GroupError, RaftGroup, blocking};
 use phoenixmldb_runtime::blocking::run_blocking;
@@ -25,13 +25,14 @@ use phoenixmldb_runtime::threads::run_in_background;
 use phoenixmldb_shard::schema_fence;
 use phoenixmldb_shard::{meta, retention, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
+use phoenixmldb_store::mask::Mask;
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::segments::{self, IndexKeys};
 use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_store::{EncodedDocument, KvError, Snapshot, content, posting, tally};
 use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ContainerId, Digest, DocumentName, IndexKey, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerId, Digest, DocumentName, IndexKey, ShardId, Timestamp, Visibility};
 use phoenixmldb_xdm::Tree;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -209,11 +210,9 @@ impl Replicas {
     pub async fn get(
         &self,
         shard: ShardId,
-        container: ContainerId,
-        name: &DocumentName,
-        how: Read,
-        wanted: ContentWanted,
+        request: ReadRequest<'_>,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError> {
+        let ReadRequest { container, visible, name, read: how, content: wanted } = request;
         let scope = || NameScope::Names([name.clone()].into());
         let PreparedRead { at, mut served, guard } =
             self.prepare_view(shard, how, LockScope::Document(container, name), scope).await?;
@@ -231,6 +230,9 @@ impl Replicas {
                 checked => checked?,
             }
             let record = mvcc::record_at(&*view, &document, at).map_err(|error| failed(&error))?;
+            let mask = Mask::new(&*view, (shard, container), visible).map_err(|error| failed(&error))?;
+            let is_visible = record.as_ref().map_or(Ok(false), |record| mask.admits_record(&*view, &document, record));
+            let record = is_visible.map_err(|error| failed(&error))?.then_some(record).flatten();
             if at == Timestamp::MAX {
                 // Report a timestamp at which a later read finds the same version: nothing can commit at or below the
                 // resolved timestamp, and no write to this document can commit below its newest record.
@@ -254,17 +256,19 @@ impl Replicas {
 
     /// Reads several documents from one view. A damaged one is returned without content, and repaired when it is read alone.
     pub async fn get_many(&self, shard: ShardId, request: &BatchReadRequest) -> Result<BatchRead, TransportError> {
-        let &BatchReadRequest { container, ref names, read, bytes_max } = request;
+        let &BatchReadRequest { container, ref visible, ref names, read, bytes_max } = request;
         let scope = || NameScope::Names(names.as_slice().into());
         let PreparedRead { at, guard, .. } =
             self.prepare_view(shard, read, LockScope::Documents(container, names), scope).await?;
         let view = self.kv.snapshot();
         check_view(&*view, &guard, (shard, container), at)?;
+        let mask = Mask::new(&*view, (shard, container), visible).map_err(|error| failed(&error))?;
         let mut versions = Vec::with_capacity(names.len());
         let documents = Vec::from_iter(names.iter().map(|name| keyspace::document(shard, container, name)));
         let records = mvcc::records_at(&*view, &documents, at).map_err(|error| failed(&error))?;
         for ((name, document), record) in names.iter().zip(documents).zip(records) {
-            versions.extend(record.and_then(|record| record.into_put()).map(|info| (name, document, info)));
+            let info = mask.filter(&*view, &document, record.and_then(|record| record.into_put()));
+            versions.extend(info.map_err(|error| failed(&error))?.map(|info| (name, document, info)));
         }
         let mut bytes_left = usize::try_from(bytes_max).unwrap_or(usize::MAX);
         let text_bytes: u64 = versions.iter().map(|(_, _, info)| info.text_bytes).sum();
@@ -338,7 +342,7 @@ impl Replicas {
 
     /// Lists one page of documents, in name order.
     pub async fn list(&self, shard: ShardId, request: PageRequest<'_>) -> Result<ShardPage, TransportError> {
-        let PageRequest { container, prefix, delimiter, after, count, read, schema_revision } = request;
+        let PageRequest { container, visible, prefix, delimiter, after, count, read, schema_revision } = request;
         let scope = || NameScope::Prefix(prefix.into());
         let PreparedRead { at, served, guard } =
             self.prepare_view(shard, read, LockScope::Names(container, prefix), scope).await?;
@@ -347,7 +351,7 @@ impl Replicas {
         {
             return Err(TransportError::Failed("the indexes of the container have changed".to_owned()));
         }
-        let reader = self.executor.reader(self.replica_at(shard, at, guard), container);
+        let reader = self.executor.reader(self.replica_at(shard, at, guard), container, visible);
         let (found, more) = reader.list(Folders { prefix, delimiter }, after, count as usize)?;
         let documents = found.into_iter().map(|(name, info)| stored(name, &info)).collect();
         Ok(ShardPage { documents, more, served })
@@ -422,6 +426,7 @@ impl Replicas {
         &self,
         shard: ShardId,
         container: ContainerId,
+        visible: &Visibility,
         names: Option<Vec<DocumentName>>,
         read: Read,
     ) -> Result<DocumentStream, TransportError> {
@@ -429,7 +434,7 @@ impl Replicas {
         let scope =
             names.as_deref().map_or_else(|| NameScope::Prefix("".into()), |names| NameScope::Names(names.into()));
         let ready = self.watch_purges(ready, read, (shard, container), scope)?;
-        Ok(self.executor.scan(self.executor.reader(self.ready_replica(shard, ready), container), names))
+        Ok(self.executor.scan(self.executor.reader(self.ready_replica(shard, ready), container, visible), names))
     }
 
     fn ready_replica(&self, shard: ShardId, ready: PreparedRead) -> ReadyReplica {
@@ -443,9 +448,14 @@ impl Replicas {
     }
 
     /// Counts the documents of a container in the shard, and the bytes of their texts.
-    pub async fn count(&self, shard: ShardId, container: ContainerId) -> Result<(u64, u64), TransportError> {
+    pub async fn count(
+        &self,
+        shard: ShardId,
+        container: ContainerId,
+        visible: &Visibility,
+    ) -> Result<(u64, u64), TransportError> {
         let ready = self.prepare_read(shard, Read::Newest, LockScope::Names(container, "")).await?;
-        let reader = self.executor.reader(self.ready_replica(shard, ready), container);
+        let reader = self.executor.reader(self.ready_replica(shard, ready), container, visible);
         // May read all keys of the container.
         blocking(|| reader.count_all())
     }

@@ -5,6 +5,7 @@ use super::wire::{document_text, invalid, metadata_to_wire};
 use crate::error::status;
 use crate::limits::FEED_RESPONSE_BYTES_MAX;
 use crate::metrics::counters::{Method, NodeCounters};
+use phoenixmldb_access::Caller;
 use phoenixmldb_coordinator::{Coordinator, FeedEvent, FeedPage, FeedRequest, FeedStart, VersionsRequest};
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::change_service_server::ChangeService;
@@ -12,6 +13,7 @@ use phoenixmldb_proto::v1::{
     ChangeContent, ChangeEvent, ChangeKind, DocumentFormat, DocumentVersion, ListChangesRequest, ListChangesResponse,
     ListVersionsRequest, ListVersionsResponse,
 };
+use phoenixmldb_protocol::transport::Stored;
 use phoenixmldb_protocol::transport::Version;
 use phoenixmldb_runtime::blocking::{catch_panic_async, run_blocking};
 use phoenixmldb_types::Timestamp;
@@ -28,9 +30,12 @@ pub(crate) struct ChangeRpc {
     pub(crate) counters: Arc<NodeCounters>,
 }
 
-pub(super) fn version_to_wire(version: &Version) -> DocumentVersion {
+pub(super) fn version_to_wire(version: &Version, container: &str, caller: &Caller) -> DocumentVersion {
     let put = version.as_put();
+    let (Version::Put(Stored { label, author, .. }) | Version::Delete { label, author, .. }) = version;
     DocumentVersion {
+        label: (!label.is_none()).then(|| label.to_string()),
+        author: super::wire::author_to_wire(author.as_ref(), container, caller),
         kind: if put.is_some() { ChangeKind::Put } else { ChangeKind::Delete }.into(),
         name: version.name().to_string(),
         version: version.at().0,
@@ -42,7 +47,7 @@ pub(super) fn version_to_wire(version: &Version) -> DocumentVersion {
     }
 }
 
-fn events_to_wire(events: Vec<FeedEvent>) -> Result<Vec<ChangeEvent>, Status> {
+fn events_to_wire(events: Vec<FeedEvent>, container: &str, caller: &Caller) -> Result<Vec<ChangeEvent>, Status> {
     // The page is limited by the size of the documents as they were put, but their serialization can be longer.
     let mut bytes = 0;
     let to_wire = |event: FeedEvent| {
@@ -57,7 +62,7 @@ fn events_to_wire(events: Vec<FeedEvent>) -> Result<Vec<ChangeEvent>, Status> {
             });
         }
         Ok(ChangeEvent {
-            change: Some(version_to_wire(&event.version)),
+            change: Some(version_to_wire(&event.version, container, caller)),
             cursor: event.cursor,
             ends_commit: event.ends_commit,
             content: content.filter(|_| bytes <= FEED_RESPONSE_BYTES_MAX),
@@ -93,7 +98,7 @@ impl ChangeRpc {
         let FeedPage { events, cursor, complete, more, waited } =
             coordinator.list_changes(request, limit).await.map_err(status)?;
         let bytes = events.iter().filter_map(|event| Some(event.content.as_ref()?.encoded_bytes())).sum();
-        let events = run_blocking(bytes, || events_to_wire(events))?;
+        let events = run_blocking(bytes, || events_to_wire(events, request.container, coordinator.caller()))?;
         self.counters.change_events.fetch_add(events.len() as u64, Ordering::Relaxed);
         self.counters.record_answered(Method::Changes, begun.elapsed().saturating_sub(waited));
         let lag_ms = self.clock.wall_ms().saturating_sub(complete.ms());
@@ -107,7 +112,11 @@ impl ChangeRpc {
         let wanted = VersionsRequest { container, name, before: before.map(Timestamp), count: *count };
         let page = coordinator.list_versions(wanted, limit(&request)).await.map_err(status)?;
         Ok(Response::new(ListVersionsResponse {
-            versions: page.versions.iter().map(version_to_wire).collect(),
+            versions: page
+                .versions
+                .iter()
+                .map(|version| version_to_wire(version, container, coordinator.caller()))
+                .collect(),
             more: page.more,
         }))
     }

@@ -95,6 +95,7 @@ pub(super) fn container_to_wire(
             expire_after_ms: Some(container.retention.expire_after_ms).filter(|ms| *ms > 0),
         }),
         rules: rules_to_wire(container),
+        labels: container.labels.iter().map(ToString::to_string).collect(),
         created_ms: container.created_ms,
         documents,
         bytes,
@@ -251,6 +252,13 @@ impl ContainerRpc {
         let call_id = call_id(request.call_id.as_deref())?;
         if request.check.is_some() && request.settings.is_some() {
             return Err(invalid("check", "it replaces settings; give only one of them"));
+        }
+        if request.check.is_none() && !request.add_labels.is_empty() {
+            let updated = coordinator.add_labels(&request.name, &request.add_labels, limit).await.map_err(status)?;
+            if request.settings.is_none() {
+                let container = Some(container_to_wire(coordinator.visible_map().ok().as_deref(), &updated, (0, 0)));
+                return Ok(Response::new(UpdateContainerResponse { container }));
+            }
         }
         let ContainerSettings { history_ms, expire_after_ms } = request.check.or(request.settings).unwrap_or_default();
         let change = RetentionChange { history_ms, expire_after_ms };

@@ -1,6 +1,7 @@
 //! Turns the documents of a batch read into a response of limited size.
 
 use super::wire::{document_text, document_to_wire, metadata_to_wire};
+use phoenixmldb_access::Caller;
 use phoenixmldb_coordinator::documents::{BatchEntry, DocumentInfo};
 use phoenixmldb_proto::v1::{DocumentFormat, GetDocumentResponse, GetDocumentsResponse};
 use phoenixmldb_runtime::blocking::run_blocking;
@@ -9,10 +10,10 @@ use phoenixmldb_types::limits::BATCH_BYTES_MAX;
 use prost::Message;
 
 /// `None` if the document cannot be serialized. Reading it alone reports why.
-fn serialize(info: DocumentInfo, content: &EncodedDocument) -> Option<GetDocumentResponse> {
+fn serialize(info: DocumentInfo, content: &EncodedDocument, caller: &Caller) -> Option<GetDocumentResponse> {
     let (text, format) = document_text(content, info.stored.name.as_str(), DocumentFormat::Unspecified).ok()?;
     Some(GetDocumentResponse {
-        document: Some(document_to_wire(info)),
+        document: Some(document_to_wire(info, caller)),
         content: text.into(),
         read: None,
         format: format.into(),
@@ -21,7 +22,7 @@ fn serialize(info: DocumentInfo, content: &EncodedDocument) -> Option<GetDocumen
 }
 
 /// `entries` has one entry for each name. The response lacks `read`.
-pub(super) fn batch_response(names: Vec<String>, entries: Vec<BatchEntry>) -> GetDocumentsResponse {
+pub(super) fn batch_response(names: Vec<String>, entries: Vec<BatchEntry>, caller: &Caller) -> GetDocumentsResponse {
     let stored_bytes = |entry: &BatchEntry| match entry {
         BatchEntry::Found(_, content) => content.encoded_bytes(),
         BatchEntry::Omitted | BatchEntry::Missing => 0,
@@ -32,7 +33,7 @@ pub(super) fn batch_response(names: Vec<String>, entries: Vec<BatchEntry>) -> Ge
         let mut bytes = 0;
         for (name, entry) in names.into_iter().zip(entries) {
             let document = match entry {
-                BatchEntry::Found(info, content) if bytes < BATCH_BYTES_MAX => serialize(info, &content),
+                BatchEntry::Found(info, content) if bytes < BATCH_BYTES_MAX => serialize(info, &content, caller),
                 BatchEntry::Found(..) | BatchEntry::Omitted => None,
                 BatchEntry::Missing => continue,
             };

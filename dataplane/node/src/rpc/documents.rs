@@ -5,8 +5,8 @@ use super::document_batches::batch_response;
 use super::document_streams::{binary_pieces_of, next_piece, pieces_of, text_of};
 use super::page_token;
 use super::wire::{
-    consistency_from_wire, document_to_wire, format_from_wire, invalid, media_type_from_wire, metadata_from_wire,
-    metadata_to_wire, read_info, session_stamp, text_as, text_format,
+    consistency_from_wire, document_to_wire, format_from_wire, invalid, label_from_wire, media_type_from_wire,
+    metadata_from_wire, metadata_to_wire, read_info, session_stamp, text_as, text_format,
 };
 use crate::error::{public_error, status};
 use crate::limits::{INLINE_DOCUMENT_BYTES_MAX, UPLOAD_MEMORY_BYTES, UPLOADS_MAX, WHOLE_PUTS_MIN};
@@ -14,7 +14,8 @@ use crate::memory::write_bytes_max;
 use crate::metrics::counters::{Method, NodeCounters, increment};
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use phoenixmldb_coordinator::documents::{DocumentInfo, GetManyRequest};
+use phoenixmldb_access::Caller;
+use phoenixmldb_coordinator::documents::{DocumentInfo, GetManyRequest, Original};
 use phoenixmldb_coordinator::{
     Coordinator, CoordinatorError, GetRequest, ListRequest, NewDocument, PutRequest, PutResult,
 };
@@ -31,9 +32,9 @@ use phoenixmldb_proto::v1::{
 use phoenixmldb_protocol::transport::Served;
 use phoenixmldb_shard::Dates;
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::Timestamp;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, PIECE_BYTES};
+use phoenixmldb_types::{Author, Timestamp};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -59,29 +60,37 @@ fn put_from_wire(request: &PutDocumentRequest) -> Result<PutRequest<'_>, Status>
         if_version: request.if_version,
         stamp: session_stamp(request.write_id.clone())?,
         metadata: request.metadata.clone().map(metadata_from_wire).transpose()?,
+        label: label_from_wire(request.label.as_deref())?,
     })
 }
 
 /// A backup has the creation only in milliseconds. Within that of the version, the version is the first one.
-pub(super) fn dates_from_wire(v1::OriginalVersion { version, created_ms }: v1::OriginalVersion) -> Dates {
-    let version = Timestamp(version);
-    let is_first = created_ms == 0 || created_ms >= version.ms();
-    Dates { version, created: if is_first { version } else { Timestamp::from_ms(created_ms) } }
+pub(super) fn original_from_wire(original: &v1::OriginalVersion) -> Original {
+    let version = Timestamp(original.version);
+    let is_first = original.created_ms == 0 || original.created_ms >= version.ms();
+    let dates = Dates { version, created: if is_first { version } else { Timestamp::from_ms(original.created_ms) } };
+    Original { dates, author: original.author.as_ref().and_then(|author| Author::new(&author.id, &author.name)) }
 }
 
 fn for_put(coordinator: &Coordinator, request: &PutDocumentRequest) -> Coordinator {
-    coordinator.verbatim_if(request.verbatim).with_restored_dates(request.original.map(dates_from_wire))
+    coordinator.verbatim_if(request.verbatim).with_original(request.original.as_ref().map(original_from_wire))
 }
 
 pub(super) fn new_document_from_wire(document: &v1::NewDocument) -> Result<NewDocument<'_>, Status> {
-    let v1::NewDocument { name, content, metadata, media_type } = document;
+    let v1::NewDocument { name, content, metadata, media_type, label } = document;
     let metadata = metadata.clone().map(metadata_from_wire).transpose()?;
-    Ok(NewDocument { name, content, media_type: media_type_from_wire(media_type)?, metadata })
+    Ok(NewDocument {
+        name,
+        content,
+        media_type: media_type_from_wire(media_type)?,
+        metadata,
+        label: label_from_wire(label.as_deref())?,
+    })
 }
 
-pub(super) fn results_to_wire(results: Vec<PutResult>) -> Response<PutDocumentsResponse> {
+pub(super) fn results_to_wire(results: Vec<PutResult>, caller: &Caller) -> Response<PutDocumentsResponse> {
     let result = |result: PutResult| match result {
-        Ok(info) => v1::PutResult { document: Some(document_to_wire(info)), ..v1::PutResult::default() },
+        Ok(info) => v1::PutResult { document: Some(document_to_wire(info, caller)), ..v1::PutResult::default() },
         Err(error) => {
             let public = public_error(&error);
             let violations = public.violations();
@@ -100,9 +109,9 @@ enum BatchKind {
     Restore,
 }
 
-fn put_response(info: DocumentInfo) -> Response<PutDocumentResponse> {
+fn put_response(info: DocumentInfo, caller: &Caller) -> Response<PutDocumentResponse> {
     let created = info.stored.created == info.stored.version;
-    Response::new(PutDocumentResponse { document: Some(document_to_wire(info)), created })
+    Response::new(PutDocumentResponse { document: Some(document_to_wire(info, caller)), created })
 }
 
 impl DocumentRpc {
@@ -136,12 +145,12 @@ impl DocumentRpc {
             let pieces = futures::stream::iter((0..bytes).step_by(PIECE_BYTES).map(piece)).boxed();
             let uploader = for_put(&coordinator, &request);
             let info = uploader.put_document_stream(put_from_wire(&request)?, pieces, limit).await.map_err(status)?;
-            return Ok(put_response(info));
+            return Ok(put_response(info, coordinator.caller()));
         }
         let _reservation = self.counters.reserve_put(bytes)?;
         let info =
             for_put(&coordinator, &request).put_document(put_from_wire(&request)?, limit).await.map_err(status)?;
-        Ok(put_response(info))
+        Ok(put_response(info, coordinator.caller()))
     }
 
     async fn put_stream(
@@ -166,7 +175,7 @@ impl DocumentRpc {
         let info = Box::pin(for_put(&coordinator, &put).put_document_stream(put_from_wire(&put)?, pieces, limit))
             .await
             .map_err(status)?;
-        Ok(put_response(info))
+        Ok(put_response(info, coordinator.caller()))
     }
 
     async fn put_all(
@@ -190,7 +199,7 @@ impl DocumentRpc {
                 coordinator.create_documents(&request.container, &documents, stamp, limit).await
             }
         };
-        results.map(results_to_wire).map_err(status)
+        results.map(|results| results_to_wire(results, coordinator.caller())).map_err(status)
     }
 
     async fn get(&self, request: Request<GetDocumentRequest>) -> Result<Response<GetDocumentResponse>, Status> {
@@ -212,7 +221,10 @@ impl DocumentRpc {
         let consistency = consistency_from_wire(consistency);
         let asked = GetManyRequest { container: &container, names: &names, consistency, at: at_timestamp };
         let (entries, served) = coordinator.get_documents(asked, limit).await.map_err(status)?;
-        Ok(Response::new(GetDocumentsResponse { read: self.read_info(&served), ..batch_response(names, entries) }))
+        Ok(Response::new(GetDocumentsResponse {
+            read: self.read_info(&served),
+            ..batch_response(names, entries, coordinator.caller())
+        }))
     }
 
     async fn get_stream(
@@ -276,7 +288,8 @@ impl DocumentRpc {
         let wanted = format_from_wire(request.format)?;
         let name = format!("{}/{}", request.container, request.name);
         let (format, metadata) = (text_format(&content, &name, wanted)?.into(), Some(metadata_to_wire(&content)));
-        let (document, read) = (Some(document_to_wire(info.clone())), self.read_info(&answer.served));
+        let (document, read) =
+            (Some(document_to_wire(info.clone(), coordinator.caller())), self.read_info(&answer.served));
         Ok((
             GetDocumentResponse { document, read, format, metadata, ..GetDocumentResponse::default() },
             (info, content),
@@ -301,7 +314,7 @@ impl DocumentRpc {
         };
         let answer = coordinator.get_document_with(asked, limit).await.map_err(status)?;
         let read = self.read_info(&answer.served);
-        let document = answer.document.map(|(info, _)| document_to_wire(info));
+        let document = answer.document.map(|(info, _)| document_to_wire(info, coordinator.caller()));
         Ok(Response::new(DocumentExistsResponse { exists: document.is_some(), read, document }))
     }
 
@@ -339,7 +352,7 @@ impl DocumentRpc {
         let listed = coordinator.list_documents(asked, limit).await;
         let listed = listed.map_err(status)?;
         Ok(Response::new(ListDocumentsResponse {
-            documents: listed.documents.into_iter().map(document_to_wire).collect(),
+            documents: listed.documents.into_iter().map(|info| document_to_wire(info, coordinator.caller())).collect(),
             folders: listed.folders,
             next_page_token: page_token::bind(listed.next, &map.incarnation),
             read: self.read_info(&listed.served),

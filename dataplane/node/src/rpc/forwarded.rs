@@ -100,7 +100,9 @@ impl ForwardedRpc {
             let visitor = endpoint.as_ref().and_then(EndpointCall::visitor);
             visitor.ok_or_else(|| PublicError::new(Code::Unauthenticated, "the cluster requires authentication"))?
         } else {
-            Arc::new(Caller::of(&map.access, forwarded.user.clone()))
+            let groups = forwarded.groups.iter().cloned().collect();
+            let token = phoenixmldb_access::Token { name: forwarded.user_name.clone(), groups, ends_ms: None };
+            Arc::new(Caller::with_token(&map.access, forwarded.user.clone(), token))
         };
         if let Some(endpoint) = endpoint {
             let denied = || {

@@ -91,7 +91,10 @@ pub(super) fn envelope(
     method: TransactionMethod,
     request: &impl Message,
 ) -> ForwardedRequest {
+    let token = context.coordinator.caller().token.as_deref().cloned().unwrap_or_default();
     ForwardedRequest {
+        user_name: token.name,
+        groups: Vec::from_iter(token.groups),
         method: method.name.to_owned(),
         request: request.encode_to_vec().into(),
         user: context.coordinator.user().map(str::to_owned),

@@ -114,7 +114,7 @@ impl IndexRpc {
         let ListIndexesRequest { container, with_counts, with_automatic } = request.into_inner();
         let container = coordinator.described_container(&container).await.map_err(status)?;
         let mut indexes = to_wire(&container);
-        if with_counts {
+        if with_counts && coordinator.check_all_labels(&container).is_ok() {
             let counts = coordinator.index_counts(&container, limit).await.map_err(status)?;
             for (index, (unfit, unspecific)) in indexes.iter_mut().zip(counts).filter(|(index, _)| !index.outdated) {
                 // A segment marks an invalid vector like a text that is too long.

@@ -206,6 +206,7 @@ fn hint_to_wire(Hint { code, message, help, line, column, namespace }: Hint) -> 
 }
 
 fn summary_to_wire(summary: Summary, now_ms: u64) -> QuerySummary {
+    let summary = summary.for_caller();
     QuerySummary {
         plan: summary.plan,
         items: summary.items,

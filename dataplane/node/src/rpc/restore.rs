@@ -2,7 +2,7 @@
 
 use super::changes::version_to_wire;
 use super::context::{for_caller, note_document};
-use super::documents::{dates_from_wire, new_document_from_wire, results_to_wire};
+use super::documents::{new_document_from_wire, original_from_wire, results_to_wire};
 use super::wire::{consistency_from_wire, invalid, media_type_from_wire};
 use crate::error::status;
 use crate::limits::{DIRECTORY_REPAIR_PAGE_MS_MAX, UPLOAD_SILENCE_MS_MAX};
@@ -38,7 +38,7 @@ pub struct RestoreRpc {
 }
 
 fn version_from_wire(version: &v1::RestoredVersion) -> Result<RestoredVersion<'_>, Status> {
-    let (Some(document), Some(original)) = (&version.document, version.original) else {
+    let (Some(document), Some(original)) = (&version.document, &version.original) else {
         return Err(invalid("versions", "each needs a document and its original version"));
     };
     let kind = match version.kind() {
@@ -46,7 +46,7 @@ fn version_from_wire(version: &v1::RestoredVersion) -> Result<RestoredVersion<'_
         ChangeKind::Delete => RestoredKind::Delete,
         ChangeKind::Put | ChangeKind::Unspecified => RestoredKind::Put,
     };
-    Ok(RestoredVersion { document: new_document_from_wire(document)?, kind, dates: dates_from_wire(original) })
+    Ok(RestoredVersion { document: new_document_from_wire(document)?, kind, original: original_from_wire(original) })
 }
 
 impl RestoreRpc {
@@ -75,7 +75,7 @@ impl RestoreRpc {
             self.counters.reserve_put(versions.iter().map(|version| version.document.content.len()).sum())?;
         let coordinator = for_caller(&self.coordinator, &request)?;
         let results = coordinator.restore_versions(container, &versions, deadline::limit(&request)).await;
-        results.map(results_to_wire).map_err(status)
+        results.map(|results| results_to_wire(results, coordinator.caller())).map_err(status)
     }
 }
 
@@ -156,9 +156,14 @@ impl RestoreService for RestoreRpc {
             range: request.extensions().get::<HashRange>().copied().unwrap_or(HashRange::ALL),
         };
         let coordinator = for_caller(&self.coordinator, &request)?;
+        let container = wanted.container;
         let page = coordinator.list_history(wanted, deadline::limit(&request)).await.map_err(status)?;
         Ok(Response::new(ListHistoryResponse {
-            versions: page.versions.iter().map(version_to_wire).collect(),
+            versions: page
+                .versions
+                .iter()
+                .map(|version| version_to_wire(version, container, coordinator.caller()))
+                .collect(),
             next: page.next.map(|(name, version)| HistoryPosition { name: name.to_string(), version: version.0 }),
             oldest_timestamp: page.floor.0,
         }))

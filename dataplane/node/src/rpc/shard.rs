@@ -195,15 +195,18 @@ impl ShardService for ShardRpc {
                 let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
                 let read = Read::from_wire((request.read_timestamp, request.stale, request.is_snapshot))?;
                 let names = Some(Vec::from_wire(request.names)?).filter(|names| !names.is_empty());
+                let visible = &Wire::from_wire(request.visible)?;
                 let documents =
-                    self.0.replicas.scan(shard, container, names, read).await?.map(|document| match document {
-                        Ok(Some(document)) => {
-                            let (info, encoded) = document.into_wire();
-                            Ok(ScanResponse { info, encoded, end: false })
-                        }
-                        Ok(None) => Ok(ScanResponse { end: true, ..ScanResponse::default() }),
-                        Err(error) => Err(error_to_wire(error).into()),
-                    });
+                    self.0.replicas.scan(shard, container, visible, names, read).await?.map(
+                        |document| match document {
+                            Ok(Some(document)) => {
+                                let (info, encoded) = document.into_wire();
+                                Ok(ScanResponse { info, encoded, end: false })
+                            }
+                            Ok(None) => Ok(ScanResponse { end: true, ..ScanResponse::default() }),
+                            Err(error) => Err(error_to_wire(error).into()),
+                        },
+                    );
                 Ok(Box::pin(documents) as Answers<ScanResponse>)
             })
             .await

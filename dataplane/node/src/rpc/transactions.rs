@@ -211,7 +211,7 @@ impl TransactionRpc {
             content.map(|content| document_text(&content, &name, wanted)).transpose()?.unwrap_or_default();
         Ok(TransactionGetResponse {
             for_update: request.for_update,
-            document: Some(document_to_wire(info)),
+            document: Some(document_to_wire(info, coordinator.caller())),
             content: text.into(),
             format: format.into(),
             read: Some(read_info(&answer.served, self.clock.wall_ms())),
@@ -238,9 +238,10 @@ impl TransactionRpc {
             if_version: request.if_version,
             stamp: session_stamp(request.write_id)?,
             metadata: request.metadata.map(metadata_from_wire).transpose()?,
+            label: super::wire::label_from_wire(request.label.as_deref())?,
         };
         let info = coordinator.put_in(txn, put, limit).await.map_err(status)?;
-        Ok(TransactionPutResponse { document: Some(document_to_wire(info)) })
+        Ok(TransactionPutResponse { document: Some(document_to_wire(info, coordinator.caller())) })
     }
 
     pub(super) async fn set_metadata(

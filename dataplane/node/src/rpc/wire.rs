@@ -2,6 +2,7 @@
 
 use crate::error::check_memory;
 use crate::error::status;
+use phoenixmldb_access::Caller;
 use phoenixmldb_coordinator::documents::DocumentInfo;
 use phoenixmldb_coordinator::{CoordinatorError, ReadConsistency};
 use phoenixmldb_proto::v1::{self, Consistency, DocumentFormat, ReadInfo};
@@ -12,7 +13,7 @@ use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_shard::limits::REPEATED_AFTER_MS_MAX;
 use phoenixmldb_store::DecodeError;
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::{Code, MediaType, Metadata, SessionId, content_type};
+use phoenixmldb_types::{Author, Code, Label, MediaType, Metadata, SessionId, content_type};
 use tonic::Status;
 
 /// The error of a request with a field that breaks a rule.
@@ -63,8 +64,18 @@ pub(super) fn content_type_from_wire(wire: &str, media_type: &str) -> Result<Opt
 }
 
 pub(super) fn metadata_to_wire(document: &EncodedDocument) -> v1::Metadata {
-    let values = document.metadata.as_ref().map(Metadata::shown);
-    v1::Metadata { values: values.unwrap_or_default() }
+    v1::Metadata { values: document.labeled_metadata().shown() }
+}
+
+/// `None` keeps the label.
+pub(super) fn label_from_wire(wire: Option<&str>) -> Result<Option<Label>, Status> {
+    wire.map(Label::parse).transpose().map_err(|error| invalid("label", error))
+}
+
+/// `None` unless the caller may know it.
+pub(super) fn author_to_wire(author: Option<&Author>, container: &str, caller: &Caller) -> Option<v1::Author> {
+    let author = author.filter(|_| caller.sees_authors(container))?;
+    Some(v1::Author { id: author.id().to_owned(), name: author.name().to_owned() })
 }
 
 pub(super) fn consistency_from_wire(wire: i32) -> ReadConsistency {
@@ -135,8 +146,10 @@ pub(super) fn text_format(
     Err(error.help("request the document in its stored format, or query it").into())
 }
 
-pub(super) fn document_to_wire(info: DocumentInfo) -> v1::DocumentInfo {
+pub(super) fn document_to_wire(info: DocumentInfo, caller: &Caller) -> v1::DocumentInfo {
     v1::DocumentInfo {
+        label: Some(info.stored.label.to_string()).filter(|label| !label.is_empty()),
+        author: author_to_wire(info.stored.author.as_ref(), info.container.as_str(), caller),
         container: info.container.to_string(),
         name: info.stored.name.to_string(),
         version: info.stored.version.0,

@@ -15,6 +15,7 @@ use phoenixmldb_shard::entry::Entry;
 use phoenixmldb_shard::txn::reservation::{Claim, DocumentId};
 use phoenixmldb_shard::txn::{Basis, TxnCommand, TxnStatus};
 use phoenixmldb_shard::{Change, Outcome, Refusal, ShardCommand};
+use phoenixmldb_store::label_tallies;
 use phoenixmldb_store::mvcc::{self, Record};
 use phoenixmldb_store::{EncodedDocument, content, keyspace};
 use phoenixmldb_types::planted::{self, Bug};
@@ -27,6 +28,16 @@ impl Replicas {
         let (newest, proposed_metadata) = {
             let table = in_flight.proposals.lock();
             let newest = table.newest(document)?.clone();
+            // The reader's labels are checked only against versions. The stored ones are looked at last, because an entry
+            // leaves the table after it is applied.
+            let sets_label = |change: &Change| matches!(change, Change::Put(content) if content.label.is_some());
+            if table.of(document).iter().any(|proposal| sets_label(&proposal.change))
+                || label_tallies::current(&*self.kv().latest(), &keyspace::document(shard, document.0, &document.1))
+                    .ok()?
+                    .is_some_and(|label| !label.is_none())
+            {
+                return None;
+            }
             let metadata = table.of(document).iter().rev().find_map(|proposal| match &*proposal.change {
                 Change::Put(content) => content.metadata.clone().map(Some),
                 Change::Delete | Change::Expire => Some(None),

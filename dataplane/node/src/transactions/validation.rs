@@ -51,7 +51,9 @@ impl Replicas {
     }
 
     fn selection_reader(&self, shard: ShardId, container: ContainerId, request: RefreshRequest<'_>) -> ShardReader {
-        self.executor().reader(self.replica_at(shard, request.since, self.state_changes(shard).guard()), container)
+        // Each selection has the labels of its own caller.
+        let replica = self.replica_at(shard, request.since, self.state_changes(shard).guard());
+        self.executor().reader(replica, container, &phoenixmldb_types::Visibility::ALL)
     }
 
     /// Whether a held commit of another transaction may change what was read.

@@ -16,7 +16,7 @@ use phoenixmldb_proto::internal::shard_request::Call;
 use phoenixmldb_proto::internal::shard_response::Answer;
 use phoenixmldb_proto::internal::{self as wire, RequestContext};
 use phoenixmldb_protocol::calls::{ComputeDigest, CountDocuments, CountUnindexed, Request, Response};
-use phoenixmldb_protocol::transport::{ContentWanted, PageRequest, Read, RefreshRequest, TransportError};
+use phoenixmldb_protocol::transport::{ContentWanted, PageRequest, Read, ReadRequest, RefreshRequest, TransportError};
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::txn::ReadSet;
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp, TxnId};
@@ -106,9 +106,9 @@ calls! {
         Blocks((shard, request)) as ShardBlocksRequest on Queries => replicas.blocks(shard, &request).await?;
         Changes((shard, request)) as ShardChangesRequest on Queries => replicas.changes(shard, &request).await?;
         Versions((shard, request)) as ShardVersionsRequest on Documents => replicas.versions(shard, &request).await?;
-        Count((shard, CountDocuments { container, is_deleted })) as ShardCountRequest on Documents => match is_deleted {
+        Count((shard, CountDocuments { container, visible, is_deleted })) as ShardCountRequest on Documents => match is_deleted {
             true => replicas.count_deleted(shard, container).await?,
-            false => replicas.count(shard, container).await?,
+            false => replicas.count(shard, container, &visible).await?,
         };
         Digest((shard, ComputeDigest { container, at })) as ShardDigestRequest on Documents =>
             replicas.digest(shard, container, at).await?;
@@ -146,18 +146,20 @@ impl Handlers<'_> {
     async fn get(self, request: wire::ShardGetRequest) -> Answered<wire::ShardGetResponse> {
         let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
         let read = Read::from_wire((request.read_timestamp, request.stale, request.is_snapshot))?;
-        let name = Wire::from_wire(request.name)?;
+        let (name, visible) = (Wire::from_wire(request.name)?, &Wire::from_wire(request.visible)?);
         let content = match request.beginning_is_enough {
             true => ContentWanted::Beginning,
             false => ContentWanted::whole_if(request.with_content),
         };
-        let (found, served) = self.replicas.get(shard, container, &name, read, content).await?;
+        let (found, served) =
+            self.replicas.get(shard, ReadRequest { container, visible, name: &name, read, content }).await?;
         Ok(wire::ShardGetResponse { read: served.into_wire(), ..found.map(Wire::into_wire).unwrap_or_default() })
     }
 
     async fn list(self, request: wire::ShardListRequest) -> Answered<wire::ShardListResponse> {
         let wanted = PageRequest {
             container: ContainerId(request.container),
+            visible: &Wire::from_wire(request.visible)?,
             prefix: &request.prefix,
             delimiter: &request.delimiter,
             after: Some(request.after.as_str()).filter(|after| !after.is_empty()),

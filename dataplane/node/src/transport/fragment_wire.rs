@@ -84,6 +84,8 @@ pub(super) fn request_to_wire(
         context,
         shard: shard.0,
         container: request.container.0,
+        visible: request.visible.clone().into_wire(),
+        joined_visible: request.joined_visible.clone().into_wire(),
         container_name: request.container_name.clone(),
         folder: request.folder.clone(),
         hidden: request.hidden.iter().map(ToString::to_string).collect(),
@@ -119,6 +121,8 @@ pub(crate) fn request_from_wire(request: &wire::FragmentRequest) -> Result<Fragm
     let hidden: Result<_, _> = request.hidden.iter().map(|name| DocumentName::parse(name)).collect();
     Ok(FragmentRequest {
         container: ContainerId(request.container),
+        visible: Wire::from_wire(request.visible.clone())?,
+        joined_visible: Wire::from_wire(request.joined_visible.clone())?,
         container_name: request.container_name.clone(),
         folder: request.folder.clone(),
         hidden: hidden.map_err(|error| failed(&error))?,
@@ -213,6 +217,8 @@ mod tests {
             |document: &str| ResultItem { text: "<b/>".into(), kind: "element".into(), document: document.into() };
         let keys = vec![vec![Atomic::Untyped("1".into())], vec![Atomic::integer(1)], Vec::new()];
         let stored = Stored {
+            label: phoenixmldb_types::Label::parse("a").unwrap(),
+            author: phoenixmldb_types::Author::new("anna", ""),
             name: DocumentName::parse("a.xml").unwrap(),
             version: Timestamp(2),
             created: Timestamp(1),

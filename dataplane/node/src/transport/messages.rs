@@ -20,7 +20,8 @@ use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::outline::WantedNames;
 use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_types::{
-    ContainerId, Digest, DocumentName, IndexKey, MediaType, NodeName, ShardId, Timestamp, TxnHandle, TxnId,
+    Author, ContainerId, Digest, DocumentName, IndexKey, Label, Labels, MediaType, NodeName, ShardId, Timestamp,
+    TxnHandle, TxnId, Visibility,
 };
 use std::time::Duration;
 
@@ -111,13 +112,13 @@ macro_rules! wrapped {
 }
 
 structs! {
-    shard + BatchReadRequest = ShardGetManyRequest { container, names, read: read_timestamp & stale & is_snapshot, bytes_max }
+    shard + BatchReadRequest = ShardGetManyRequest { container, visible, names, read: read_timestamp & stale & is_snapshot, bytes_max }
     shard + BlocksRequest = ShardBlocksRequest { container, name, version, places, is_repair, wanted }
-    shard + ShardChangesRequest = ShardChangesRequest { container, prefix, after, until, count: limit }
+    shard + ShardChangesRequest = ShardChangesRequest { container, visible, prefix, after, until, count: limit }
     shard + ShardVersionsRequest = ShardVersionsRequest {
-        container, scope: name & all_after, at: read_timestamp, is_stale: stale, count: limit
+        container, visible, scope: name & all_after, at: read_timestamp, is_stale: stale, count: limit
     }
-    shard + CountDocuments = ShardCountRequest { container, is_deleted }
+    shard + CountDocuments = ShardCountRequest { container, visible, is_deleted }
     shard + ComputeDigest = ShardDigestRequest { container, at: read_timestamp }
     shard + MeasureContainer = ShardCountRequest { 0: container }
     shard + CountUnindexed = ShardIndexCountsRequest { container, indexes }
@@ -136,7 +137,7 @@ structs! {
     Digest = ShardDigestResponse { 0: digest }
     ContainerStatistics = ShardStatisticsResponse { documents, text_bytes, nodes, storage_bytes, index_bytes, modified }
 
-    Stored = StoredInfo { name, version, created, bytes, nodes, content_hash, placed_by, media_type }
+    Stored = StoredInfo { name, version, created, bytes, nodes, content_hash, placed_by, media_type, label, author }
     Served = ShardReadInfo { read_ts: read_timestamp, stale, applied_index, last_leader_contact_ms, node }
     Position = CommitPosition { at: timestamp, name }
     WantedNames = WantedNames { names, contents, inside }
@@ -204,6 +205,23 @@ values! {
     Option<MediaType> = String:
         |media_type| media_type.map(|known| known.to_string()).unwrap_or_default(),
         |text| valid(MediaType::parse_optional(&text))?;
+    Label = String: |label| label.into(), |text| valid(Label::parse(&text))?;
+    Option<Author> = String:
+        |author| author.as_ref().map_or("", Author::as_stored).to_owned(),
+        |text| Author::from_stored(&text);
+    Visibility = wire::Visibility:
+        |Visibility { labels, is_past, is_restricted }| {
+            let all_labels = labels == Labels::All;
+            let labels = if let Labels::Only(labels) = labels { labels.to_vec() } else { vec![Label::NONE] };
+            wire::Visibility { labels: labels.into_wire(), all_labels, is_past, is_restricted }
+        },
+        |wire::Visibility { labels, all_labels, is_past, is_restricted }| {
+            let labels = if all_labels { Labels::All } else { Labels::from_iter(Vec::<Label>::from_wire(labels)?) };
+            Visibility { labels, is_past, is_restricted }
+        };
+    Visibility = Option<wire::Visibility>:
+        |visible| (visible != Visibility::default()).then(|| visible.into_wire()),
+        |sent| sent.map(Visibility::from_wire).transpose()?.unwrap_or_default();
     Isolation = bool:
         |isolation| isolation == Isolation::Serializable,
         |is_serializable| if is_serializable { Isolation::Serializable } else { Isolation::Snapshot };
@@ -248,13 +266,16 @@ values! {
     Version = wire::ShardVersion:
         |version| match version {
             Version::Put(stored) => wire::ShardVersion { info: stored.into_wire(), ..Default::default() },
-            Version::Delete { name, at, is_expiry } => {
-                let info = wire::StoredInfo { name: name.into(), version: at.0, ..Default::default() };
+            Version::Delete { name, at, is_expiry, label, author } => {
+                let (label, author) = (label, author).into_wire();
+                let info = wire::StoredInfo { name: name.into(), version: at.0, label, author, ..Default::default() };
                 wire::ShardVersion { info: Some(info), is_deletion: true, is_expiry }
             }
         },
         |sent| match Stored::from_wire(sent.info)? {
-            Stored { name, version, .. } if sent.is_deletion => Version::Delete { name, at: version, is_expiry: sent.is_expiry },
+            Stored { name, version, label, author, .. } if sent.is_deletion => {
+                Version::Delete { name, at: version, is_expiry: sent.is_expiry, label, author }
+            }
             stored => Version::Put(stored),
         };
     Validation = wire::ShardRefreshResponse:
@@ -341,7 +362,13 @@ mod tests {
     fn fields_travel_in_the_message_fields_that_the_list_names() {
         let name = DocumentName::parse("a.xml").unwrap();
         let (container, at) = (ContainerId(2), Timestamp(3));
-        let batch = BatchReadRequest { container, names: vec![name.clone()], read: Read::Snapshot(at), bytes_max: 4 };
+        let batch = BatchReadRequest {
+            container,
+            names: vec![name.clone()],
+            read: Read::Snapshot(at),
+            bytes_max: 4,
+            visible: Default::default(),
+        };
         let message = wire::ShardGetManyRequest {
             context: None,
             shard: 1,
@@ -351,14 +378,27 @@ mod tests {
             stale: false,
             is_snapshot: true,
             bytes_max: 4,
+            visible: None,
         };
         travels_as((ShardId(1), batch), message);
         travels_as(Read::StaleAt(at), (3, true, false));
         travels_as(VersionScope::All { after: None }, (String::new(), Some(0)));
         travels_as(VersionScope::All { after: Some((name.clone(), at)) }, ("a.xml".to_owned(), Some(3)));
-        let info = Some(wire::StoredInfo { name: "a.xml".to_owned(), version: 3, ..Default::default() });
+        let info = Some(wire::StoredInfo {
+            name: "a.xml".to_owned(),
+            version: 3,
+            label: "a".to_owned(),
+            author: "corp:7\nAnna".to_owned(),
+            ..Default::default()
+        });
         travels_as(
-            Version::Delete { name, at, is_expiry: true },
+            Version::Delete {
+                name,
+                at,
+                is_expiry: true,
+                label: phoenixmldb_types::Label::parse("a").unwrap(),
+                author: phoenixmldb_types::Author::new("corp:7", "Anna"),
+            },
             wire::ShardVersion { info, is_deletion: true, is_expiry: true },
         );
         let txn = TxnId { anchor: ShardId(5), start_ts: at };

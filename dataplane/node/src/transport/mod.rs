@@ -221,15 +221,16 @@ impl ShardTransport for NodeTransport {
         request: ReadRequest<'_>,
         limit: Duration,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError> {
-        let ReadRequest { container, name, read, content } = request;
+        let ReadRequest { container, visible, name, read, content } = request;
         if node.name == self.own {
-            return with_limit(limit, self.replicas.get(shard, container, name, read, content)).await;
+            return with_limit(limit, self.replicas.get(shard, request)).await;
         }
         let (read_timestamp, stale, is_snapshot) = read.into_wire();
         let request = ShardGetRequest {
             context: self.context(limit),
             shard: shard.0,
             container: container.0,
+            visible: visible.clone().into_wire(),
             name: name.to_string(),
             read_timestamp,
             stale,
@@ -250,7 +251,7 @@ impl ShardTransport for NodeTransport {
         request: PageRequest<'_>,
         limit: Duration,
     ) -> Result<ShardPage, TransportError> {
-        let PageRequest { container, prefix, delimiter, after, count, read, schema_revision } = request;
+        let PageRequest { container, visible, prefix, delimiter, after, count, read, schema_revision } = request;
         if node.name == self.own {
             return with_limit(limit, self.replicas.list(shard, request)).await;
         }
@@ -259,6 +260,7 @@ impl ShardTransport for NodeTransport {
             context: self.context(limit),
             shard: shard.0,
             container: container.0,
+            visible: visible.clone().into_wire(),
             prefix: prefix.to_owned(),
             delimiter: delimiter.to_owned(),
             after: after.unwrap_or_default().to_owned(),
@@ -314,18 +316,27 @@ impl ShardTransport for NodeTransport {
         &self,
         node: &MapNode,
         shard: ShardId,
-        container: ContainerId,
+        (container, visible): (ContainerId, &phoenixmldb_types::Visibility),
         names: Option<&[DocumentName]>,
         read: Read,
         limit: Duration,
     ) -> Result<DocumentStream, TransportError> {
         if node.name == self.own {
-            return with_limit(limit, self.replicas.scan(shard, container, names.map(<[_]>::to_vec), read)).await;
+            return with_limit(limit, self.replicas.scan(shard, container, visible, names.map(<[_]>::to_vec), read))
+                .await;
         }
         let (read_timestamp, stale, is_snapshot) = read.into_wire();
         let (context, names) = (self.context(limit), names.into_iter().flatten().map(ToString::to_string).collect());
-        let request =
-            ScanRequest { context, shard: shard.0, container: container.0, read_timestamp, stale, is_snapshot, names };
+        let request = ScanRequest {
+            context,
+            shard: shard.0,
+            container: container.0,
+            visible: visible.clone().into_wire(),
+            read_timestamp,
+            stale,
+            is_snapshot,
+            names,
+        };
         let mut client = self.peer(node)?.bulk_client();
         self.read_remote(node, shard, read, limit, async move {
             let stream = open_stream(async move { client.scan(request).await })

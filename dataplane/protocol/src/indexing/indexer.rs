@@ -12,6 +12,7 @@ use phoenixmldb_xquery::distribute::index_predicates::Condition;
 
 /// Adds the postings for the indexes of the container.
 pub fn with_postings(container: &MapContainer, document: EncodedDocument) -> Result<EncodedDocument, CoordinatorError> {
+    let document = document.with_label_from_metadata();
     let postings = Indexer::new(container).postings(&document).map_err(unreadable)?;
     Ok(EncodedDocument { postings, ..document })
 }

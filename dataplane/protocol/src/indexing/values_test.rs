@@ -47,6 +47,7 @@ pub(in crate::indexing) fn container(version: u64, added: Vec<DeclaredIndex>) ->
         name_vacated_at: None,
         name_held_during: None,
         has_scalar_keys: false,
+        labels: Default::default(),
         retention: Default::default(),
         rules: Default::default(),
     }

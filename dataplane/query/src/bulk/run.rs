@@ -12,7 +12,7 @@ use crate::bulk::token::Token;
 use crate::bulk::transaction::Batch;
 use crate::coordinator::QueryCoordinator;
 use parking_lot::Mutex;
-use phoenixmldb_access::{Call, Caller};
+use phoenixmldb_access::Call;
 use phoenixmldb_coordinator::backoff::ConflictBackoff;
 use phoenixmldb_coordinator::documents::validation::add_warnings;
 use phoenixmldb_protocol::error::CoordinatorError;
@@ -167,7 +167,7 @@ impl Run<'_> {
         if access.is_open() {
             return Ok(self.coordinator.clone());
         }
-        let caller = Arc::new(Caller::of(&access, call.caller.user.clone()));
+        let caller = Arc::new(call.caller.under(&access));
         Ok(self.coordinator.for_call(&Call { caller, ..call.clone() }))
     }
 

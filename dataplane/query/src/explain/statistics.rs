@@ -58,6 +58,8 @@ pub(crate) struct QueryStatistics {
     pub(crate) has_used_global_index: bool,
     pub(crate) spread_read: Option<Arc<SpreadRead>>,
     pub(crate) work: Option<Work>,
+    /// The caller lacks a label of a container that was read.
+    pub(crate) is_restricted: bool,
 }
 
 impl QueryStatistics {
@@ -67,6 +69,7 @@ impl QueryStatistics {
 
     pub(crate) fn report(&self, summary: &mut Summary) {
         summary.shards_queried = self.collection_shards.union(&self.document_shards).count() as u32;
+        summary.is_restricted = self.is_restricted;
         summary.spread_read.clone_from(&self.spread_read);
         summary.missing = self.missing.iter().copied().collect();
         let by_shard = self.operators.values().flat_map(|operator| &operator.shards);

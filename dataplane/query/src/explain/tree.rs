@@ -30,6 +30,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// Counts, costs and access paths would reveal the values of hidden documents.
+const WITHHELD: &str = "not shown, because you lack a label of a container that the query reads";
+
 async fn operators(compiled: &CompiledQuery, request: &QueryRequest) -> Fetched<Vec<PlanLine>> {
     let deadline = Instant::now() + Duration::from_millis(ESTIMATE_MS_MAX);
     let mut context = dynamic_context(request, Arc::new(NoResolver));
@@ -132,7 +135,11 @@ async fn describe_request(reader: &ClusterReader, request: &ShardRequest) -> Fet
         }
         target => target?,
     };
-    let mut details = Vec::from_iter(describe_join(reader, &target).await);
+    let join = describe_join(reader, &target).await;
+    if reader.statistics.lock().is_restricted {
+        return Ok(vec![format!("estimate: {WITHHELD}")]);
+    }
+    let mut details = Vec::from_iter(join);
     if !target.folder.is_empty() {
         details.push(format!("restricted to the folder {}", target.folder));
     }
@@ -249,8 +256,9 @@ pub(crate) async fn profile(
     let statistics = reader.statistics.lock();
     let mut out = Vec::new();
     for line in &lines {
-        let details = line.operator.iter().map(|operator| {
-            statistics.operators.get(&operator.id).map_or_else(|| "actual: not run".to_owned(), actual)
+        let details = line.operator.iter().map(|operator| match statistics.is_restricted {
+            true => format!("actual: {WITHHELD}"),
+            false => statistics.operators.get(&operator.id).map_or_else(|| "actual: not run".to_owned(), actual),
         });
         print(&mut out, line, details.collect());
     }

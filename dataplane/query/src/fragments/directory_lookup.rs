@@ -79,6 +79,7 @@ impl QueryCoordinator {
     ) -> Result<(ShardId, ShardPage), CoordinatorError> {
         let request = PageRequest {
             container: container.id.value_directories(),
+            visible: &phoenixmldb_types::Visibility::ALL,
             prefix,
             delimiter: "",
             after: None,

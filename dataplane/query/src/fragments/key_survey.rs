@@ -39,8 +39,11 @@ impl QueryCoordinator {
         deadline: Instant,
     ) -> Fetched<bool> {
         let query = format!("exists(${}/{}/*)", documents_variable(), path.expression());
-        let request =
-            Arc::new(FragmentRequest { query, output: Output::Items, ..whole_container(container, "", read) });
+        let request = Arc::new(FragmentRequest {
+            query,
+            output: Output::Items,
+            ..whole_container(container, phoenixmldb_types::Visibility::ALL, "", read)
+        });
         let shards = self.router().shards_of(container.id)?;
         for (shard, stream) in self.with(self.with_coverage(None)).start_fragments(&shards, &request, deadline).await {
             let mut stream = stream?;

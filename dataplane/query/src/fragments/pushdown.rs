@@ -202,13 +202,14 @@ impl ClusterReader {
         names: BTreeMap<ShardId, BTreeSet<DocumentName>>,
     ) -> Fetched<Vec<(ShardId, SelectedDocument)>> {
         let (read, transport) = (self.scope.read, self.coordinator.transport());
+        let visible = &self.coordinator.visibility(container);
         let by_shard = futures::stream::iter(names).map(|(shard, names)| async move {
             let names = &names;
             let listed = &Vec::from_iter(names.iter().cloned());
             // After a split every child is asked for all names, and returns those that it has.
             let fetch = |shard| async move {
                 let scan = |node, read, left| async move {
-                    transport.scan(&node, shard, container.id, Some(listed), read, left).await
+                    transport.scan(&node, shard, (container.id, visible), Some(listed), read, left).await
                 };
                 let mut stream = self.coordinator.ask_nearest(shard, self.scope.deadline, read, scan).await?;
                 let mut found = Vec::new();

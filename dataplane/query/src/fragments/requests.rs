@@ -174,8 +174,16 @@ impl ClusterReader {
     /// The message for a target, as for a fragment that yields items.
     pub(crate) fn fragment_request(&self, target: &Target, output: Output, limit: Option<u64>) -> FragmentRequest {
         let fragment = target.request.fragment.as_ref();
+        let map = self.coordinator.router().map().ok();
+        let visible_in = |name: &String| {
+            let known = map.as_ref()?.container(&ContainerName::parse(name).ok()?)?;
+            Some(self.coordinator.visibility(known))
+        };
+        let joined = fragment.into_iter().flat_map(|fragment| fragment.joined());
         FragmentRequest {
             container: target.container.id,
+            visible: self.coordinator.visibility(&target.container),
+            joined_visible: joined.map(|name| visible_in(name).unwrap_or_default()).collect(),
             container_name: target.container.name.to_string(),
             folder: target.folder.clone(),
             hidden: target.hidden.clone(),

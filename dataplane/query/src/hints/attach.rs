@@ -185,7 +185,11 @@ impl Analysis {
         let mut cached = Vec::new();
         for (source, _) in unaided.sources {
             let Some(container) = self.container(&source).await else { continue };
-            let key = Key { container: container.id, prefix: source.prefix.clone() };
+            let key = Key {
+                container: container.id,
+                visible: self.coordinator.visibility(&container),
+                prefix: source.prefix.clone(),
+            };
             let outline = match self.coordinator.outline_cache().get(&key) {
                 Some(entry) => {
                     cached.extend(entry.outline.is_some().then(|| (source.clone(), container, entry.cost)));
@@ -225,7 +229,7 @@ impl Analysis {
             let limit = Duration::from_millis(OUTLINE_MS_MAX);
             let _slot = coordinator.admit("hints", limit).await.ok()?;
             let started = Instant::now();
-            let key = Key { container: container.id, prefix };
+            let key = Key { container: container.id, visible: coordinator.visibility(&container), prefix };
             let outlined = async {
                 let all = SubtreePath::default();
                 let (structure, _) =

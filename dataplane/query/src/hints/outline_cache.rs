@@ -15,6 +15,7 @@ use tokio::time::Instant;
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) struct Key {
     pub(super) container: ContainerId,
+    pub(super) visible: phoenixmldb_types::Visibility,
     pub(super) prefix: String,
 }
 

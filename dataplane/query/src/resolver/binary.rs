@@ -142,6 +142,7 @@ impl ClusterReader {
             let after = last.as_ref().map(DocumentName::as_str);
             let request = PageRequest {
                 container: container.id,
+                visible: &self.coordinator.visibility(container),
                 prefix,
                 delimiter: "",
                 after,

@@ -46,6 +46,7 @@ impl ClusterReader {
         let deadline = scope.deadline.min(Instant::now() + Duration::from_millis(MODULE_FOLDER_LISTING_MS_MAX));
         let request = PageRequest {
             container: modules.id,
+            visible: &Default::default(),
             prefix,
             delimiter: "",
             after: None,

@@ -231,6 +231,9 @@ impl ClusterReader {
         if let Some(batch) = self.batch_scope.get() {
             batch.check_read(&container)?;
         }
+        if self.coordinator.visibility(&container).is_restricted {
+            self.statistics.lock().is_restricted = true;
+        }
         let mut home = self.home.lock();
         if *home != Some(None) {
             let key_hash = self.stored_key_in(&container).map(|key| container.partitioner().hash(&key));
@@ -292,10 +295,7 @@ impl ClusterReader {
             return Ok(Some(known));
         }
         let mut written = written.clone();
-        // A put without metadata keeps that of the stored document.
-        if written.metadata.is_none() {
-            written.metadata = self.coordinator.stored_metadata(document, self.scope.read, self.scope.deadline).await?;
-        }
+        self.coordinator.add_kept(document, &mut written, self.scope.read, self.scope.deadline).await?;
         let written = self.coordinator.whole(&info, written, self.scope.deadline).await?;
         self.decoded(document.container, &info.stored, written)
     }

@@ -347,6 +347,10 @@ impl Resolver for ClusterResolver {
         }
     }
 
+    fn shows_authors(&self, container: &str) -> bool {
+        self.reader().coordinator.caller().sees_authors(container)
+    }
+
     fn user(&self) -> Option<&str> {
         self.reader().coordinator.user()
     }

@@ -101,9 +101,8 @@ impl ClusterReader {
             Some(Change::Delete | Change::Expire) => Ok(None),
             Some(Change::Put(written)) => {
                 let mut content = (wanted != ContentWanted::Nothing).then(|| written.clone());
-                if let Some(content) = content.as_mut().filter(|content| content.metadata.is_none()) {
-                    content.metadata =
-                        self.runtime.block_on(self.coordinator.stored_metadata(document, read, deadline))?;
+                if let Some(content) = &mut content {
+                    self.runtime.block_on(self.coordinator.add_kept(document, content, read, deadline))?;
                 }
                 Ok(Some((self.coordinator.uncommitted_info(document, written)?, content)))
             }

@@ -198,7 +198,7 @@ impl ChangeSet<'_> {
         let reader = self.reader;
         if let Some(edited) = self.edited.get(source) {
             let (_, stored) = reader.required(source, ContentWanted::Beginning)?;
-            return Ok(EncodedDocument { metadata: stored.metadata, ..edited.content.clone() });
+            return Ok(EncodedDocument { metadata: stored.metadata, label: stored.label, ..edited.content.clone() });
         }
         let (info, content) = reader.required(source, ContentWanted::Whole)?;
         if !content.is_whole() && info.stored.bytes > DOCUMENT_BYTES_MAX as u64 {
@@ -233,9 +233,15 @@ impl ChangeSet<'_> {
         let source = Address::of(&original.tree).filter(|_| original.kind() == NodeKind::Document);
         let Some((source, facts)) = source.zip(original.tree.facts()) else { return Ok(content) };
         let values = facts.metadata.iter().map(|(key, value)| (key.to_string(), value.to_string()));
-        let metadata = self.carried_metadata(&source, self.fetched(Metadata::stored(values).map_err(unreadable))?)?;
+        let mut metadata =
+            self.carried_metadata(&source, self.fetched(Metadata::stored(values).map_err(unreadable))?)?;
+        let label = metadata.take_label();
         // Like any put without metadata, that of a document that has none keeps the metadata at the destination.
-        Ok(EncodedDocument { metadata: Some(metadata).filter(|metadata| !metadata.values().is_empty()), ..content })
+        Ok(EncodedDocument {
+            metadata: Some(metadata).filter(|metadata| !metadata.values().is_empty()),
+            label,
+            ..content
+        })
     }
 
     /// Whether a node is stored as JSON: a JSON document is, and so is a `map` or `array` element that is given a name
@@ -322,7 +328,7 @@ impl ClusterReader {
         set.add_updated()?;
         let write = |(address, change): (Address, Change)| {
             let restricted_to = self.restriction_of(&address, documents.stored.contains_key(&address))?;
-            Ok((address.key, Write { container: address.container, change, restricted_to }))
+            Ok((address.key, Write { restricted_to, ..Write::new(address.container, change) }))
         };
         let changes: Fetched<Vec<_>> = set.changes.into_iter().map(write).collect();
         let changes = changes.map_err(|error| self.query_error(error))?;

@@ -276,10 +276,13 @@ impl PageBuilder<'_> {
         let bytes = version.write(Writer::new()).len();
         self.page.push(child, item(version), key.len() + bytes);
         self.page.text_bytes += text_bytes;
-        if before.is_some() && former_child != child && !planted::on(Bug::SplitWithoutTombstone) {
+        if let Some(label) = before.as_ref().map(|before| before.label.clone())
+            && former_child != child
+            && !planted::on(Bug::SplitWithoutTombstone)
+        {
             self.page.push(
                 former_child,
-                item(CopiedVersion::bare(Record::Delete { writer, commit_ts, is_expiry: false })),
+                item(CopiedVersion::bare(Record::Delete { writer, commit_ts, is_expiry: false, label, author: None })),
                 key.len(),
             );
         }

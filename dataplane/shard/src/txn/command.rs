@@ -1,6 +1,6 @@
 //! The steps of a transaction, as a shard's log contains them.
 
-use crate::change::{Change, SessionStamp};
+use crate::change::{Change, ChangeCodec, SessionStamp};
 use crate::encoding::{
     ENCODING, read_document, read_list, read_txn, write_document, write_documents, write_shards, write_txn,
 };
@@ -16,6 +16,7 @@ pub struct Intent {
     pub container: ContainerId,
     pub name: DocumentName,
     pub change: Change,
+    pub actor: phoenixmldb_types::Actor,
 }
 
 /// The documents of a container whose names start with a prefix, including those that do not exist yet.
@@ -140,19 +141,19 @@ pub enum TxnCommand {
     Forget { below: Timestamp },
 }
 
-impl Intent {
-    fn write(&self, writer: Writer) -> Writer {
-        self.change.write(write_document(writer, self.container, &self.name))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
-        let (container, name) = read_document(reader)?;
-        Ok(Self { container, name, change: Change::read(reader)? })
-    }
+fn write_intents(writer: Writer, intents: &[Intent]) -> Writer {
+    let mut codec = ChangeCodec::default();
+    intents.iter().fold(writer.varint(intents.len() as u64), |writer, Intent { container, name, change, actor }| {
+        codec.write(write_document(writer, *container, name), change, actor)
+    })
 }
 
-fn write_intents(writer: Writer, intents: &[Intent]) -> Writer {
-    intents.iter().fold(writer.varint(intents.len() as u64), |writer, intent| intent.write(writer))
+fn read_intents(reader: &mut Reader<'_>) -> Result<Vec<Intent>, KvError> {
+    let mut codec = ChangeCodec::default();
+    read_list(reader, |reader| {
+        let ((container, name), (change, actor)) = (read_document(reader)?, codec.read(reader)?);
+        Ok(Intent { container, name, change, actor })
+    })
 }
 
 impl ReadSet {
@@ -311,7 +312,7 @@ impl TxnCommand {
                 epoch: Epoch(reader.u64()?),
                 deadline: Timestamp(reader.u64()?),
                 participants: read_list(reader, |reader| Ok(ShardId(reader.u32()?)))?,
-                intents: read_list(reader, Intent::read)?,
+                intents: read_intents(reader)?,
                 stamp: SessionStamp::read_last(reader)?,
             },
             kind @ (2 | 11) => Self::CommitOnePhase {
@@ -319,7 +320,7 @@ impl TxnCommand {
                 epoch: Epoch(reader.u64()?),
                 commit_ts: Timestamp(reader.u64()?),
                 deadline: Timestamp(reader.u64()?),
-                intents: read_list(reader, Intent::read)?,
+                intents: read_intents(reader)?,
                 reads: ReadSet::read(reader)?.read_folders_if(kind == 11, reader)?,
                 stamp: SessionStamp::read_last(reader)?,
             },
@@ -342,7 +343,7 @@ impl TxnCommand {
                 commit_ts: Timestamp(reader.u64()?),
                 deadline: Timestamp(reader.u64()?),
                 participants: read_list(reader, |reader| Ok(ShardId(reader.u32()?)))?,
-                intents: read_list(reader, Intent::read)?,
+                intents: read_intents(reader)?,
                 bases: if kind >= 14 { read_list(reader, Basis::read)? } else { Vec::new() },
                 receipt: matches!(kind, 13 | 15).then(|| Receipt::read(reader).map(Box::new)).transpose()?,
             },

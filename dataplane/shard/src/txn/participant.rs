@@ -4,6 +4,7 @@
 //! so that a late or repeated prepare gets the right answer: the same promise again, or a refusal if the transaction
 //! has ended here.
 
+use crate::actor;
 use crate::change::{Change, SessionStamp};
 use crate::limits::LARGE_STEP_DOCUMENTS_MIN;
 use crate::meta::raise_last_commit;
@@ -18,9 +19,10 @@ use crate::txn::unfinished;
 use crate::txn::validation::{Changes, check_changes, check_publish, check_resolve, refresh};
 use phoenixmldb_store::keyspace;
 use phoenixmldb_store::kv::Overlay;
-use phoenixmldb_store::mvcc::{self, Record};
+use phoenixmldb_store::label_tallies;
+use phoenixmldb_store::mvcc::{self, Record, VersionInfo};
 use phoenixmldb_store::{Cf, KvError, Snapshot};
-use phoenixmldb_types::{ShardId, Timestamp, TxnId};
+use phoenixmldb_types::{Actor, ShardId, Timestamp, TxnId};
 
 /// Applies one step of a transaction.
 pub(crate) fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &TxnCommand) -> Result<Outcome, KvError> {
@@ -170,9 +172,9 @@ fn prepare(
         return Ok(Outcome::Refused(refusal));
     }
     let mut documents = Vec::with_capacity(intents.len());
-    for Intent { container, name, change } in intents {
+    for Intent { container, name, change, actor } in intents {
         let document = keyspace::document(shard, *container, name);
-        let staged = stage(overlay, &document, change, txn.start_ts)?;
+        let staged = stage(overlay, &document, change, actor, txn.start_ts)?;
         overlay.put(Cf::Lock, document, Lock { txn, deadline, staged }.encode());
         documents.push((*container, name.clone()));
     }
@@ -207,13 +209,19 @@ fn follow_anchor(overlay: &mut Overlay<'_>, shard: ShardId, txn: TxnId) -> Resul
 }
 
 /// Writes the blocks of a change that nobody sees yet, and returns the version record to publish later.
-fn stage(overlay: &mut Overlay<'_>, document: &[u8], change: &Change, writer: Timestamp) -> Result<Record, KvError> {
-    Ok(match change {
-        Change::Put(content) => Record::Put(mvcc::stage(overlay, document, content, writer)?),
-        deletion @ (Change::Delete | Change::Expire) => {
-            Record::Delete { writer, commit_ts: Timestamp::ZERO, is_expiry: *deletion == Change::Expire }
-        }
-    })
+fn stage(
+    overlay: &mut Overlay<'_>,
+    document: &[u8],
+    change: &Change,
+    actor: &Actor,
+    writer: Timestamp,
+) -> Result<Record, KvError> {
+    let before = label_tallies::current(overlay, document)?;
+    let Change::Put(content) = change else {
+        return Ok(actor::tombstone(change, actor, before.unwrap_or_default(), writer, Timestamp::ZERO));
+    };
+    let (label, author) = (content.label_after(before.as_ref()), actor.author.clone());
+    Ok(Record::Put(VersionInfo { label, author, ..mvcc::stage(overlay, document, content, writer)? }))
 }
 
 /// Makes one staged change visible. The caller has checked that the document has no version at or above `commit_ts`.
@@ -236,8 +244,8 @@ fn publish(
         }
         // Deleting a document that does not exist writes nothing.
         (Record::Delete { .. }, None) => Written { existed: false, created_ts: Timestamp::ZERO },
-        (Record::Delete { writer, is_expiry, .. }, Some(before)) => {
-            mvcc::delete(overlay, document, &before, &Record::Delete { writer, commit_ts, is_expiry })?;
+        (Record::Delete { writer, is_expiry, label, author, .. }, Some(before)) => {
+            mvcc::delete(overlay, document, &before, &Record::Delete { writer, commit_ts, is_expiry, label, author })?;
             Written { existed: true, created_ts: before.created_ts }
         }
     };
@@ -294,9 +302,9 @@ fn commit_one_phase(
     // The blocks of a version are stored under a later timestamp than those of the version before.
     let writer = if bases.iter().any(is_after_start) { commit_ts } else { txn.start_ts };
     let mut written = Vec::with_capacity(intents.len());
-    for Intent { container, name, change } in intents {
+    for Intent { container, name, change, actor } in intents {
         let document = keyspace::document(shard, *container, name);
-        let staged = stage(overlay, &document, change, writer)?;
+        let staged = stage(overlay, &document, change, actor, writer)?;
         written.push(publish(overlay, shard, &document, staged, commit_ts)?);
     }
     store_answer(overlay, shard, stamp, commit_ts, written)?;

@@ -4,6 +4,7 @@
 //! changed since the transaction began. A serializable transaction also cannot commit if somebody else has changed what
 //! it has read ([`refresh`]).
 
+use crate::actor;
 use crate::change::{Change, SessionStamp};
 use crate::containers::is_deleted;
 use crate::meta::{configuration, timestamp};
@@ -15,10 +16,11 @@ use crate::txn::command::{Intent, NameRange, ReadSet};
 use crate::txn::lock;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Overlay;
+use phoenixmldb_store::label_tallies;
 use phoenixmldb_store::mvcc::{self, Record};
 use phoenixmldb_store::{Cf, KvError, Snapshot};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ContainerId, DocumentName, Epoch, ShardId, Timestamp, TxnId};
+use phoenixmldb_types::{ContainerId, DocumentName, Epoch, Label, Labels, ShardId, Timestamp, TxnId};
 use std::collections::BTreeSet;
 
 /// What a transaction wants to change on a shard.
@@ -47,7 +49,7 @@ pub(crate) fn check_changes(
     if !safe_point::is_readable(overlay, shard, txn.start_ts)? {
         return Ok(Some(Refusal::Expired));
     }
-    for Intent { container, name, change } in intents {
+    for Intent { container, name, change, actor } in intents {
         if is_deleted(overlay, shard, *container)? {
             return Ok(Some(Refusal::ContainerDropped(*container)));
         }
@@ -57,6 +59,18 @@ pub(crate) fn check_changes(
         let document = keyspace::document(shard, *container, name);
         if let Some(lock) = lock::on(overlay, &document)? {
             return Ok(Some(Refusal::Locked { container: *container, name: name.clone(), holder: lock.txn }));
+        }
+        // Before the conflicts, whose refusals would reveal the version.
+        if actor.labels != Labels::All {
+            let label = match actor.labels.covers(&Label::NONE) {
+                true => label_tallies::current(overlay, &document)?,
+                false => {
+                    mvcc::record_at(overlay, &document, Timestamp::MAX)?.and_then(Record::into_put).map(|it| it.label)
+                }
+            };
+            if let Some(refusal) = actor::check((*container, name), change, actor, label.as_ref()) {
+                return Ok(Some(refusal));
+            }
         }
         let has_references = matches!(change, Change::Put(content) if content.references.is_some());
         if planted::on(Bug::PrepareOverNewer) || !(bases.is_empty() || has_references) {
@@ -111,7 +125,7 @@ pub(crate) fn check_publish(
         return Ok(None);
     }
     let mut published = BTreeSet::new();
-    for Intent { container, name, change } in intents {
+    for Intent { container, name, change, .. } in intents {
         let document = keyspace::document(shard, *container, name);
         let newest = mvcc::record_at(overlay, &document, Timestamp::MAX)?;
         let is_above = newest.as_ref().is_some_and(|newest| newest.commit_ts() >= commit_ts);
@@ -254,7 +268,7 @@ mod tests {
         let (kv, shard, container) = (MemoryKv::default(), ShardId(0), ContainerId(1));
         let mut batch = Batch::default();
         let document = keyspace::document(shard, container, &DocumentName::parse("2026/05/a.xml").unwrap());
-        let deletion = Record::Delete { commit_ts: Timestamp(20), writer: Timestamp(15), is_expiry: false };
+        let deletion = Record::deletion(Timestamp(15), Timestamp(20), false);
         batch.put(Cf::Write, keyspace::version(&document, Timestamp(20)), deletion.encode());
         batch.put(Cf::Meta, keyspace::meta(shard, MetaTag::LastCommit), Writer::new().u8(FORMAT).u64(20).finish());
         kv.write(batch).unwrap();

@@ -103,7 +103,12 @@ impl World {
     pub(crate) fn put(&mut self, shard: ShardId, document: &str, content: Option<u32>) -> Outcome {
         for _ in 0..8 {
             let commit_ts = self.tick();
-            let op = WriteOp { name: name(document), precondition: Precondition::Any, change: change(content) };
+            let op = WriteOp {
+                name: name(document),
+                precondition: Precondition::Any,
+                change: change(content),
+                actor: Default::default(),
+            };
             let write =
                 ShardCommand::Write { epoch: Epoch(1), container: CONTAINER, commit_ts, session: None, ops: vec![op] };
             let outcome = self.apply(shard, &write);
@@ -247,6 +252,7 @@ impl World {
             container: CONTAINER,
             name: name(document),
             change: change(*content),
+            actor: Default::default(),
         };
         writes.map(intent).collect()
     }

@@ -32,6 +32,8 @@ pub(super) enum Part {
     Bundle = 6,
     /// Only in a vector index: a row for each text.
     Vectors = 7,
+    /// Only if some documents have labels: the documents of each.
+    Labels = 8,
 }
 
 impl Part {

@@ -16,6 +16,7 @@
 pub mod column_parts;
 pub mod journal;
 mod keys;
+pub mod labels;
 pub mod manifest;
 pub mod merge;
 pub mod reader;

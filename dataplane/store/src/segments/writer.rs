@@ -58,6 +58,10 @@ impl SegmentWriter {
         self.documents.len() as u32
     }
 
+    pub fn names(&self) -> impl Iterator<Item = &DocumentName> {
+        self.documents.iter().map(|(name, _)| name)
+    }
+
     #[must_use]
     pub const fn inexact(&self) -> u32 {
         self.inexact

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  modules.rs ─► static_context.rs, declarations.rs ─► expr.rs ─┬─ path.rs  flwor.rs  construct.rs  call.rs  update.rs
-//!                                                               └─ types.rs  scope.rs  score.rs  builtins.rs
+//!                                                               └─ types.rs  scope.rs  score.rs  hits.rs  builtins.rs
 //!                                                                        │
 //!                                                                        ▼
 //!                                                                     plan.rs ─► rewrite ─► plan.rs ─► explain.rs
@@ -19,6 +19,7 @@ mod explain_test;
 mod expr;
 pub(crate) mod expressions;
 mod flwor;
+mod hits;
 mod modules;
 pub(crate) mod operators;
 mod path;
@@ -34,6 +35,7 @@ pub(crate) mod xpath;
 
 pub(crate) use construct::check_attribute_name;
 pub(crate) use explain::explain;
+pub(crate) use hits::move_to_frame;
 pub(crate) use modules::{compile_program, module_context};
 pub(crate) use path::is_condition;
 pub(crate) use rewrite::{
@@ -72,6 +74,7 @@ pub(crate) struct Compiler {
     /// The static context at the current place. Direct constructors change it for their content.
     context: Arc<StaticContext>,
     scopes: Scopes,
+    hit_sources: hits::Sources,
     /// Set by `position()` and `last()`, so that a predicate knows whether it depends on the position.
     positional: bool,
     /// The declared function whose tail position is being compiled.
@@ -99,6 +102,7 @@ impl Compiler {
             visible,
             context,
             scopes: Scopes::default(),
+            hit_sources: hits::Sources::default(),
             positional: false,
             tail_of: None,
             updates: false,

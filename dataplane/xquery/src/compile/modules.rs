@@ -176,6 +176,7 @@ fn compile_modules(text: &str, options: &Options, resolver: &dyn Resolver) -> Re
         compiler.enter(index, source);
         compiler.bodies(source, &mut program).map_err(|error| placed(error, source))?;
     }
+    compiler.follow_hits(&mut program)?;
     if options.optimize {
         super::rewrite::optimize(&mut program);
     }

@@ -39,6 +39,18 @@ impl Scopes {
         self.frames.push(Frame::default());
     }
 
+    /// Continues a frame that has ended with this many slots.
+    pub(crate) fn resume_frame(&mut self, slots: usize) {
+        self.frames.push(Frame { next: slots, ..Frame::default() });
+    }
+
+    /// Reserves consecutive slots, and returns the first.
+    pub(crate) fn slots(&mut self, count: usize) -> Slot {
+        let frame = self.top();
+        frame.next += count;
+        frame.next - count
+    }
+
     /// Ends a function. Returns its captures and its number of slots.
     pub(crate) fn pop_frame(&mut self) -> (Vec<(Slot, Slot)>, usize) {
         let frame = self.frames.pop().expect("every frame that ends was begun");

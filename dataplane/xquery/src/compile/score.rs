@@ -8,11 +8,11 @@
 //! ```
 //!
 //! The statistics cover the *population*: the searched expression without its predicates, over all iterations of the
-//! loops in the same FLWOR expression. An outer variable with the hits of a search stands for its expression: among the hits alone,
-//! the words would count as common, and all scores would be nearly zero. No later stage has to know about score variables.
+//! loops in the same FLWOR expression. [`super::hits`] follows it to the expressions that hold hits elsewhere in the query. No later
+//! stage has to know about score variables.
 
 use super::expressions::{
-    Mention, bound_slots, count_where, each_plan_mut, each_slot, each_slot_of_clause, is_call_of, size, uses_focus,
+    Mention, bound_slots, each_plan_mut, each_slot, each_slot_of_clause, is_call_of, size, uses_focus,
 };
 use super::plan::{Clause, Op, Plan, Predicate, SetOp, Slot, Step, StepTest};
 use super::{Compiler, builtins, dependencies};
@@ -140,32 +140,6 @@ fn place_of(statistics: &Plan, clauses: &mut [Clause]) -> usize {
 }
 
 impl Compiler {
-    /// Keeps the value of a `let` variable for the score variables of inner FLWOR expressions, if it selects hits.
-    pub(super) fn remember_hits(&mut self, slot: Slot, value: &Plan) {
-        let hits = self.scopes.hits();
-        let finds_hits = |plan: &Plan| match &plan.op {
-            Op::CallBuiltin(builtin, ..) => {
-                builtin.entry.namespace == FULL_TEXT_NAMESPACE
-                    && matches!(builtin.entry.local, SELECT | SELECT_WITHOUT | "contains")
-            }
-            Op::Local(read) => hits.contains_key(read),
-            _ => false,
-        };
-        let is_selection = matches!(
-            value.op,
-            Op::Path(..) | Op::Filter(..) | Op::Local(_) | Op::If(..) | Op::Sequence(_) | Op::Set(SetOp::Union, _)
-        );
-        if is_selection && count_where(value, &finds_hits) > 0 && !uses_focus(value) {
-            hits.insert(slot, value.clone());
-        }
-    }
-
-    fn hits_of(&mut self, slot: Slot) -> Result<Option<Plan>> {
-        let value = self.scopes.hits().get(&slot).cloned();
-        value.iter().try_for_each(|value| self.charge_copy(value))?;
-        Ok(value)
-    }
-
     /// The score of the variable that the last clause, a `for`, binds.
     pub(super) fn score_of_loop(
         &mut self,
@@ -213,7 +187,7 @@ impl Compiler {
     }
 
     /// Counts a copy. Nested score variables would otherwise multiply the size of the query at each level.
-    fn charge_copy(&mut self, plan: &Plan) -> Result<()> {
+    pub(super) fn charge_copy(&mut self, plan: &Plan) -> Result<()> {
         self.scored_operations = self.scored_operations.saturating_add(size(plan));
         if self.scored_operations > SCORED_OPERATIONS_MAX {
             let message = format!(
@@ -310,7 +284,7 @@ impl Compiler {
     }
 
     /// All items that an expression could yield without its predicates, in any iteration of the loops in `clauses`.
-    fn population(&mut self, plan: &Plan, clauses: &[Clause]) -> Result<Plan> {
+    pub(super) fn population(&mut self, plan: &Plan, clauses: &[Clause]) -> Result<Plan> {
         let op = match &plan.op {
             Op::Local(slot) => match source(clauses, *slot) {
                 Some(source) => return deeper(|| self.population(source, clauses)),
@@ -345,6 +319,9 @@ impl Compiler {
                 Op::Path(base.map(Box::new), steps.iter().map(unfiltered).collect())
             }
             _ if is_call_of(plan, "collection") => plan.op.clone(),
+            _ if innermost_loop(plan, clauses).is_none() => {
+                return Ok(self.population_of_hits(plan, clauses)?.unwrap_or_else(|| plan.clone()));
+            }
             _ => return self.over_loop(plan, clauses),
         };
         Ok(Plan { op, span: plan.span })
@@ -361,14 +338,17 @@ impl Compiler {
         Ok(Plan { op: Op::Flwor(vec![each], Box::new(result)), span: plan.span })
     }
 
-    /// A call with copies of its arguments. The planner requires that no slot is bound in two places.
-    fn call_with_copies(&mut self, local: &str, mut arguments: Vec<Plan>, span: Span) -> Result<Plan> {
-        for argument in &mut arguments {
-            self.charge_copy(argument)?;
-            let new_slots: HashMap<Slot, Slot> =
-                bound_slots(argument).into_iter().map(|old| (old, self.scopes.slot())).collect();
-            renumber(argument, &new_slots);
-        }
+    /// A copy with slots of its own. The planner requires that no slot is bound in two places.
+    pub(super) fn copy_of(&mut self, mut plan: Plan) -> Result<Plan> {
+        self.charge_copy(&plan)?;
+        let new_slots: HashMap<Slot, Slot> =
+            bound_slots(&mut plan).into_iter().map(|old| (old, self.scopes.slot())).collect();
+        renumber(&mut plan, &new_slots);
+        Ok(plan)
+    }
+
+    fn call_with_copies(&mut self, local: &str, arguments: Vec<Plan>, span: Span) -> Result<Plan> {
+        let arguments: Vec<Plan> = arguments.into_iter().map(|each| self.copy_of(each)).collect::<Result<_>>()?;
         let builtin = builtins::find(&QName::new("", FULL_TEXT_NAMESPACE, local), arguments.len());
         Ok(Plan { op: Op::CallBuiltin(builtin.expect("the ranking functions exist"), arguments, self.context()), span })
     }

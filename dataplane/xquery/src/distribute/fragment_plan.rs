@@ -56,7 +56,7 @@ pub struct FragmentPlan {
 fn may_read_metadata(program: &Program) -> bool {
     let mut found = false;
     each_builtin(program, &mut |entry, _| {
-        found |= matches!(entry.local, "metadata" | "doc-metadata") || entry.can_call_any_function();
+        found |= matches!(entry.local, "metadata" | "doc-metadata" | "label") || entry.can_call_any_function();
     });
     found
 }

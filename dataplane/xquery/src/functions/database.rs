@@ -1,4 +1,5 @@
-//! `dbxml:metadata`: metadata that the database has for a document, as in Berkeley DB XML. `dbxml:http`: error codes
+//! `dbxml:metadata`: metadata that the database has for a document, as in Berkeley DB XML, with `dbxml:label` and
+//! `dbxml:author`. `dbxml:http`: error codes
 //! that stand for HTTP statuses. `dbxml:containers`: the names of the containers.
 
 use super::args::{Args, node_or_context, strings};
@@ -14,9 +15,13 @@ pub(super) const TABLE: &[FunctionEntry] = &[
     function(SLEEPYCAT_NAMESPACE, "metadata", VALUE, "xs:anyAtomicType?", value),
     function(SLEEPYCAT_NAMESPACE, "metadata", &["item()"], "item()?", value_or_all).depends(Depends::Focus),
     fun("doc-metadata", VALUE, "xs:anyAtomicType?", value),
+    function(DATABASE_NAMESPACE, "label", &["node()?"], "xs:string?", label),
+    function(DATABASE_NAMESPACE, "author", &["node()?"], "xs:string?", author).depends(Depends::Documents),
     function(DATABASE_NAMESPACE, "http", &["xs:integer"], "xs:QName", http),
     function(DATABASE_NAMESPACE, "containers", &[], "xs:string*", containers).depends(Depends::Documents),
 ];
+
+pub(super) const LABEL_KEY: &str = "dbxml:label";
 
 const VALUE: &[&str] = &["node()?", "xs:string"];
 
@@ -48,6 +53,20 @@ fn value_or_all(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequen
     }
     let (node, key) = (node_or_context(ctx, &args, 1)?, args.text_or_empty(0)?);
     Ok(node.and_then(|node| fact(ctx, &node, &key)).into())
+}
+
+fn label(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    Ok(Args::new(args).node(0)?.and_then(|node| node.tree.facts()?.get(LABEL_KEY)).into())
+}
+
+fn author(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    let node = Args::new(args).node(0)?;
+    let facts = node.as_ref().and_then(|node| node.tree.facts());
+    Ok(strings(
+        facts
+            .filter(|facts| ctx.dynamic().resolver.shows_authors(&facts.container))
+            .and_then(|it| it.author.as_deref()),
+    ))
 }
 
 fn containers(ctx: &mut CallContext<'_>, _: Vec<Sequence>) -> Result<Sequence> {

@@ -18,6 +18,7 @@ pub(super) const TABLE: &[FunctionEntry] = &[
     updating("delete", &["item()", "map(*)"], delete).required(1),
     updating("set-metadata", &["item()", "map(*)"], set_metadata_map),
     updating("set-metadata", &["item()", "xs:string", "xs:anyAtomicType"], set_metadata_value),
+    updating("set-label", &["item()", "xs:string?"], set_label),
     updating("remove-metadata", &["item()", "xs:string*"], remove_metadata),
     updating("approve", &["item()*", "xs:string"], approve),
 ];
@@ -36,6 +37,7 @@ const fn updating(
 #[derive(Default)]
 struct Options {
     metadata: Option<Vec<(Str, Str)>>,
+    label: Option<Str>,
     media_type: Option<Str>,
     if_version: Option<u64>,
     if_exists: bool,
@@ -63,6 +65,8 @@ impl Options {
                     Some(Item::Function(Function::Map(values))) => options.metadata = Some(metadata_of(&values)?),
                     _ => return Err(wrong("a map")),
                 },
+                Some("label") if value.is_empty() => options.label = Some(Str::default()),
+                Some("label") => options.label = Some(single_text(value)?.ok_or_else(|| wrong("a string"))?),
                 Some("media-type") => options.media_type = Some(single_text(value)?.ok_or_else(|| wrong("a string"))?),
                 Some("if-version") => {
                     let version = single_text(value)?.and_then(|text| text.trim().parse::<u64>().ok());
@@ -133,8 +137,8 @@ fn put(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
     let content = args.get(1).first();
     let allowed: &[&str] = match content {
-        Some(Item::Atomic(_)) => &["metadata", "if-version", "media-type"],
-        _ => &["metadata", "if-version"],
+        Some(Item::Atomic(_)) => &["metadata", "label", "if-version", "media-type"],
+        _ => &["metadata", "label", "if-version"],
     };
     let options = Options::read(&args, 2, allowed)?;
     let uri = destination_of(ctx, &args, 0)?;
@@ -159,18 +163,20 @@ fn put(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     }
     add(ctx, &uri, options.if_version.map(DocumentAction::RequireVersion));
     add(ctx, &uri, options.metadata.map(DocumentAction::ReplaceMetadata));
+    add(ctx, &uri, options.label.map(labeling));
     Ok(Sequence::Empty)
 }
 
 /// Adds the copy that `dbxml:copy` and `dbxml:move` make, and returns the URI of its source.
 fn add_copy(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Str> {
     let args = Args::new(args);
-    let options = Options::read(&args, 2, &["overwrite", "metadata", "if-version"])?;
+    let options = Options::read(&args, 2, &["overwrite", "metadata", "label", "if-version"])?;
     let source = uri_of(ctx, &args, 0)?;
     let destination = destination_of(ctx, &args, 1)?;
     add(ctx, &source, options.if_version.map(DocumentAction::RequireVersion));
     add(ctx, &destination, [DocumentAction::CopyFrom { source: source.clone(), overwrite: options.overwrite }]);
     add(ctx, &destination, options.metadata.map(DocumentAction::ReplaceMetadata));
+    add(ctx, &destination, options.label.map(labeling));
     Ok(source)
 }
 
@@ -208,6 +214,16 @@ fn set_metadata_map(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Se
 fn set_metadata_value(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
     change_metadata(ctx, &args, DocumentAction::SetMetadata(vec![(args.text_or_empty(1)?, args.text_or_empty(2)?)]))
+}
+
+/// The empty name removes the label.
+fn labeling(name: Str) -> DocumentAction {
+    DocumentAction::SetMetadata(vec![(Str::from(super::database::LABEL_KEY), name)])
+}
+
+fn set_label(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    let args = Args::new(args);
+    change_metadata(ctx, &args, labeling(args.text_or_empty(1)?))
 }
 
 fn remove_metadata(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {

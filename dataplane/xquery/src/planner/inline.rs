@@ -4,14 +4,15 @@
 //! use the focus, which it would not have had. A global variable that holds a path through a collection equals that
 //! path, because collections are stable. `filter`, `for-each` and `sort` equal loops, because `order by` is stable too.
 
+use super::ranking::has_search;
 use super::state::Planner;
 use super::static_types::{is_atomic, is_nodes};
 use crate::compile::expressions::{
     count_where, each_plan_mut, each_slot, flwor, for_clause, is_call_of, is_empty, is_pinned, local, size, take,
     uses_focus,
 };
-use crate::compile::plan::{Calling, Clause, FunctionPlan, FunctionRef, Op, Plan, SetOp, Slot, SortKey, Step, shifted};
-use crate::compile::{children_mut, dependencies};
+use crate::compile::plan::{Calling, Clause, FunctionPlan, FunctionRef, Op, Plan, SetOp, Slot, SortKey, Step};
+use crate::compile::{Scope, children_mut, dependencies, move_to_frame, reads};
 use crate::context::CODEPOINT_COLLATION;
 use crate::limits::{INLINED_CALLS_MAX, INLINED_OPERATIONS_MAX, INLINED_SMALL_OPERATIONS_MAX};
 use crate::stack::deeper;
@@ -226,12 +227,8 @@ impl Planner {
         }
         let first_slot = self.frame.slots;
         self.frame.slots += slots;
-        let shift = self.declarations.span_shifts[module];
         let mut moved = plan.clone();
-        each_plan_mut(&mut moved, &mut |plan| {
-            plan.span = shifted(plan.span, shift);
-            each_slot(&mut plan.op, &mut |slot, _| *slot += first_slot);
-        });
+        move_to_frame(&mut moved, first_slot, self.declarations.span_shifts[module]);
         Some((moved, first_slot))
     }
 
@@ -293,6 +290,39 @@ impl Planner {
         Some(bindings.into_iter().rev().fold(body, bind))
     }
 
+    /// Turns the declared variables that hold hits into local ones, so that each use can get an operator instead of all hits.
+    pub(super) fn bind_hits(&mut self, body: &mut Plan) {
+        // A variable mostly refers to those before it, which must be bound further outside.
+        for index in (0..self.declarations.globals.len()).rev() {
+            let global = &self.declarations.globals[index];
+            let Some((value, slots)) = global.value.as_ref().filter(|_| !global.external) else { continue };
+            let traits = self.declarations.traits(value);
+            let is_read = |plan: &Plan| matches!(plan.op, Op::Global(read) if read == index);
+            if !traits.mentions_collections || traits.has_effects || count_where(body, &is_read) == 0 {
+                continue;
+            }
+            let (value, slots, module, declared) = (value.clone(), *slots, global.module, global.declared_type.clone());
+            let Some((mut value, _)) = self.moved_here(&value, slots, module) else { continue };
+            self.infer_types(&value);
+            self.inline(&mut value, &mut Vec::new());
+            if !has_search(&value) || !is_nodes(&self.type_of(&value)) || !dependencies(&value).pure {
+                continue;
+            }
+            let slot = self.new_slot();
+            each_plan_mut(body, &mut |plan| {
+                if is_read(plan) {
+                    plan.op = Op::Local(slot);
+                }
+            });
+            let declared = declared.filter(|declared| !self.type_of(&value).is_subtype_of(declared));
+            let uses = reads(body, slot).0;
+            if uses > 0 {
+                bind_innermost(body, uses, slot, &mut Some((declared, value)));
+                self.infer_types(body);
+            }
+        }
+    }
+
     fn inlined_variable(&mut self, index: usize, calls: &mut Vec<usize>) -> Option<Plan> {
         // Variables share the list of calls, behind the functions, because they can refer to each other in a circle.
         let marker = self.declarations.functions.len() + index;
@@ -343,6 +373,21 @@ impl Planner {
             _ => Op::Convert(Box::new(plan), declared.clone()),
         };
         Plan { op, span }
+    }
+}
+
+/// Binds a variable around the smallest part that has all its uses and is evaluated at most once. A declared variable is not
+/// evaluated unless it is needed.
+fn bind_innermost(plan: &mut Plan, uses: usize, slot: Slot, binding: &mut Option<(Option<SequenceType>, Plan)>) {
+    if matches!(plan.op, Op::If(..) | Op::Let(..) | Op::Switch(..) | Op::Construct(..) | Op::Sequence(_)) {
+        children_mut(&mut plan.op, &mut |child, scope| {
+            if scope == Scope::Once && reads(child, slot).0 == uses {
+                deeper(|| bind_innermost(child, uses, slot, binding));
+            }
+        });
+    }
+    if let Some((declared, value)) = binding.take() {
+        *plan = Plan::from(Op::Let(slot, declared, Box::new(value), Box::new(take(plan))));
     }
 }
 

@@ -110,6 +110,9 @@ impl Planner {
         prune_groups(plan);
         self.infer_types(plan);
         self.inline(plan, &mut Vec::new());
+        if self.frame.is_body {
+            self.bind_hits(plan);
+        }
         self.plan_closures(plan);
         self.score_items(plan);
         self.normalize(plan);

@@ -74,7 +74,7 @@
 {{- fail "backup.encryptTo applies only to a repository; set backup.repository.location" }}
 {{- end }}
 {{- if and .Values.auth.enabled .Values.backup.enabled (not .Values.backup.apiKeySecret) }}
-{{- fail "backups of a secured cluster need a login; store the API key of a user with the reader and monitor roles in a Secret, and set backup.apiKeySecret" }}
+{{- fail "backups of a secured cluster need a login; store the API key of a user with the grants monitor and get:*@* in a Secret, and set backup.apiKeySecret" }}
 {{- end }}
 {{- if and .Values.auth.enabled .Values.monitoring.serviceMonitor.enabled (not .Values.monitoring.serviceMonitor.apiKeySecret) }}
 {{- fail "the metrics of a secured cluster need a login; store the API key of a user with the monitor role in a Secret, and set monitoring.serviceMonitor.apiKeySecret" }}

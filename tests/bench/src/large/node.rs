@@ -129,6 +129,7 @@ impl Database for Node {
                 name: orders.name(number),
                 content: orders.xml(number, 1).into(),
                 metadata: None,
+                label: None,
             };
             let batch = (first..orders.count).take(BATCH_DOCUMENTS_MAX).map(document).collect();
             for result in client.put_documents(CONTAINER, batch).await? {

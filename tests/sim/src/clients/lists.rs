@@ -146,10 +146,19 @@ impl Clients {
 
     /// Reads all lists with one query.
     async fn read_all_lists(&self, dice: &mut Dice, txn: &ClientTransaction, ops: &mut Vec<Op>) -> Option<()> {
-        // These read all documents, use the plain index, and use the compound one.
-        let which = ["", "[. >= '']", "[@kind = 'list'][. >= '']"][dice.between(0, 2) as usize];
+        // These read all documents, and use the plain, the compound, the text and the vector index.
+        let all = format!("collection('{LISTS_CONTAINER}')/v");
+        let query = match dice.between(0, 4) {
+            0 => all,
+            1 => format!("{all}[. >= '']"),
+            2 => format!("{all}[@kind = 'list'][. >= '']"),
+            3 => format!("{all}[@kind contains text 'list']"),
+            _ => format!(
+                "subsequence(for $v in {all} order by dbxml:similarity($v/@direction, [1, 0]) descending return $v, 1, 999)"
+            ),
+        };
         let mut found = BTreeMap::new();
-        for item in txn.query(&format!("collection('{LISTS_CONTAINER}')/v{which}")).await? {
+        for item in txn.query(&query).await? {
             let key = item.document.strip_prefix(LISTS_CONTAINER)?.strip_prefix('/')?.strip_suffix(".xml")?;
             found.insert(key.parse().ok()?, ClientTransaction::numbers(&item.text)?);
         }

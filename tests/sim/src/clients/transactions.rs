@@ -104,7 +104,11 @@ impl ClientTransaction {
 
     pub(crate) async fn put(&self, container: &str, name: &str, numbers: &[i64]) -> Option<()> {
         let text: Vec<String> = numbers.iter().map(i64::to_string).collect();
-        let kind = if container == crate::world::LISTS_CONTAINER { " kind=\"list\"" } else { "" };
+        let kind = if container == crate::world::LISTS_CONTAINER {
+            format!(" kind=\"list\" direction=\"1 {}\"", numbers.len())
+        } else {
+            String::new()
+        };
         self.api.put_in(&self.id, container, name, &format!("<v{kind}>{}</v>", text.join(" "))).await.ok()
     }
 }

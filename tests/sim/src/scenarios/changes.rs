@@ -93,7 +93,7 @@ pub(super) async fn pages_of_any_size_divide_a_large_commit(world: Arc<World>) {
     let names: Vec<String> = (100..160).map(|number| number.to_string()).collect();
     let documents: Vec<_> = names
         .iter()
-        .map(|name| NewDocument { name, content: b"<d key='k'/>", metadata: None, media_type: None })
+        .map(|name| NewDocument { name, content: b"<d key='k'/>", metadata: None, media_type: None, label: None })
         .collect();
     coordinator(&world, 1).put_documents(KEYED_CONTAINER, &documents, None, LIMIT).await.unwrap();
     let expected: Vec<String> = names.iter().map(|name| format!("+{name}")).collect();

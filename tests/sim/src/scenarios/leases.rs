@@ -5,7 +5,7 @@ use super::wait_for_preferred_leaders;
 use crate::monitor::check_lease;
 use crate::world::{CONTAINER, World};
 use phoenixmldb_coordinator::Read;
-use phoenixmldb_protocol::transport::ContentWanted;
+use phoenixmldb_protocol::transport::{ContentWanted, ReadRequest};
 use phoenixmldb_raft::limits::PROMISE_MS;
 use phoenixmldb_raft::testing::Weather;
 use phoenixmldb_shard::txn::TxnCommand;
@@ -28,7 +28,11 @@ pub(super) async fn a_deposed_leader_serves_no_read(world: Arc<World>) {
         assert!(replica(&world, 1, SHARD).leadership().is_some(), "node 1 has not heard of its successor");
         let deposed = world.running(0).unwrap();
         let name = DocumentName::parse(&name).unwrap();
-        let read = deposed.replicas.get(SHARD, ContainerId(1), &name, Read::Newest, ContentWanted::Whole).await;
+        let (visible, content) = (&phoenixmldb_types::Visibility::ALL, ContentWanted::Whole);
+        let read = deposed
+            .replicas
+            .get(SHARD, ReadRequest { container: ContainerId(1), visible, name: &name, read: Read::Newest, content })
+            .await;
         assert!(read.is_err(), "a deposed leader served a stale read");
     };
     tokio::select! {

@@ -11,6 +11,7 @@ mod changes;
 mod cluster_map;
 mod durability;
 mod forwarding;
+mod labels;
 mod leases;
 mod links;
 mod local_reads;
@@ -106,6 +107,12 @@ pub fn run(bug: Bug) -> Vec<String> {
         Bug::LookupPastDrop => {
             play_with_controllers(value_directories::a_node_with_an_old_map_reads_no_swept_directory)
         }
+        Bug::RecordIgnoresLabel | Bug::PastIgnoresCurrentLabel | Bug::WriteIgnoresLabel => {
+            play(PLAIN_SEED, labels::a_hidden_document_is_neither_read_nor_replaced)
+        }
+        Bug::CacheIgnoresLabels => play(PLAIN_SEED, labels::a_cache_keeps_callers_apart),
+        Bug::JoinIgnoresLabels => play(PLAIN_SEED, labels::a_join_reads_with_the_labels_of_its_caller),
+        Bug::SegmentIgnoresLabel => play_with_controllers(labels::an_index_counts_only_visible_documents),
         Bug::CacheOutlivesTombstones => play(PLAIN_SEED, storage::a_collected_document_leaves_cached_aggregates),
         Bug::PurgeBehindMemory => play(SHORT_LOGS_SEED, storage::a_replayed_log_is_kept_until_the_state_is_flushed),
         Bug::IgnoreFailedAppend => play(PLAIN_SEED, storage::a_follower_that_cannot_append_stops),

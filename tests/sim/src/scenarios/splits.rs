@@ -67,6 +67,7 @@ async fn lock(world: &World, name: &str, participants: &[ShardId], prepared: &[S
                 container: ContainerId(1),
                 name: DocumentName::parse(name).unwrap(),
                 change: Change::Delete,
+                actor: Default::default(),
             }],
             stamp: None,
         };
@@ -248,8 +249,10 @@ pub(super) async fn metadata_survives_a_return_to_the_first_key(world: Arc<World
 
 pub(super) async fn a_batch_is_divided_among_the_children(world: Arc<World>) {
     let names = names(&world);
-    let batch: Vec<_> =
-        names.iter().map(|name| NewDocument { name, content: b"<b/>", media_type: None, metadata: None }).collect();
+    let batch: Vec<_> = names
+        .iter()
+        .map(|name| NewDocument { name, content: b"<b/>", media_type: None, metadata: None, label: None })
+        .collect();
     let send = async |node, stamp| {
         let results = coordinator(&world, node).put_documents(CONTAINER, &batch, stamp, LIMIT).await.unwrap();
         Vec::from_iter(results.into_iter().map(|result| result.unwrap().stored))

@@ -34,6 +34,7 @@ pub fn put<'a>(container: &'a str, name: &'a str, content: &'a str, overwrite: b
         overwrite,
         if_version: None,
         metadata: None,
+        label: None,
         stamp: None,
     }
 }
@@ -100,7 +101,7 @@ pub async fn prepare_in(world: &World, container: ContainerId, name: &str, shard
             epoch: Epoch(1),
             deadline: start_ts.plus_ms(1_000),
             participants: shards.to_vec(),
-            intents: vec![Intent { container, name, change: Change::Delete }],
+            intents: vec![Intent { container, name, change: Change::Delete, actor: Default::default() }],
             stamp: None,
         };
         assert_eq!(propose(world, *shard, prepare).await, Outcome::Prepared);
@@ -137,7 +138,12 @@ pub async fn begin_replacing(coordinator: &QueryCoordinator, name: &str) -> (Txn
         epoch: Epoch(1),
         commit_ts: Timestamp::ZERO,
         deadline: txn.0.plus_ms(5_000),
-        intents: vec![Intent { container, name: DocumentName::parse(name).unwrap(), change }],
+        intents: vec![Intent {
+            container,
+            name: DocumentName::parse(name).unwrap(),
+            change,
+            actor: Default::default(),
+        }],
         reads: ReadSet::default(),
         stamp: None,
     };

@@ -28,7 +28,12 @@ async fn read_meanwhile(world: &World, name: &str) -> (Timestamp, Option<String>
 }
 
 fn deletion(name: &str) -> Vec<Intent> {
-    vec![Intent { container: ContainerId(1), name: DocumentName::parse(name).unwrap(), change: Change::Delete }]
+    vec![Intent {
+        container: ContainerId(1),
+        name: DocumentName::parse(name).unwrap(),
+        change: Change::Delete,
+        actor: Default::default(),
+    }]
 }
 
 pub(super) async fn a_snapshot_includes_a_write_in_flight(world: Arc<World>) {

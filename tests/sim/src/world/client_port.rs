@@ -10,9 +10,10 @@ use futures::FutureExt;
 use phoenixmldb_access::Call;
 use phoenixmldb_http::{Backend, HttpApi, NodeResources};
 use phoenixmldb_node::DataNode;
+use phoenixmldb_proto::admin::access_service_server::AccessService;
 use phoenixmldb_proto::admin::{
-    GetClusterRequest, GetClusterResponse, GetTopologyRequest, GetTopologyResponse, ListEventsRequest,
-    ListEventsResponse, WhoAmIRequest, WhoAmIResponse,
+    AccessServiceStub, GetClusterRequest, GetClusterResponse, GetTopologyRequest, GetTopologyResponse,
+    ListEventsRequest, ListEventsResponse, WhoAmIRequest, WhoAmIResponse,
 };
 use phoenixmldb_proto::local::{AdminServices, Answer};
 use phoenixmldb_raft::peer_channel::PeerChannel;
@@ -38,9 +39,16 @@ fn not_simulated<T: Send + 'static>() -> Answer<'static, T> {
     Box::pin(async { Err(Status::unimplemented("this call is not simulated")) })
 }
 
+#[phoenixmldb_types::boxed]
+impl AccessServiceStub for Anonymous {
+    async fn who_am_i(&self, _: Request<WhoAmIRequest>) -> Result<Response<WhoAmIResponse>, tonic::Status> {
+        Ok(Response::new(WhoAmIResponse::default()))
+    }
+}
+
 impl AdminServices for Anonymous {
-    fn who_am_i(&self, _: Request<WhoAmIRequest>) -> Answer<'_, WhoAmIResponse> {
-        Box::pin(async { Ok(Response::new(WhoAmIResponse::default())) })
+    fn access(&self) -> Arc<dyn AccessService> {
+        Arc::new(Self)
     }
 
     fn get_cluster(&self, _: Request<GetClusterRequest>) -> Answer<'_, GetClusterResponse> {
@@ -62,6 +70,7 @@ impl Running {
         let build = || {
             let backend = Backend {
                 data: self.local_services.clone(),
+                access: Arc::new(Anonymous),
                 admin: Arc::new(Anonymous),
                 gate: None,
                 metrics_history: Arc::default(),

@@ -168,6 +168,7 @@ pub(super) fn container(id: u64, name: ContainerName, shard_key_path: Option<Sha
         name_vacated_at: None,
         name_held_during: None,
         has_scalar_keys: false,
+        labels: Default::default(),
         retention: Default::default(),
         rules: Default::default(),
     }

@@ -71,6 +71,7 @@ impl ControlPlane for Scripted {
         let map = match change {
             ContainerChange::Create { .. } => self.change(|world| world.change_container(name, true))?,
             ContainerChange::Retention(change) => self.change(|world| world.change_retention(name, *change))?,
+            ContainerChange::Labels(labels) => self.change(|world| world.add_labels(name, labels))?,
             ContainerChange::Delete { .. } => {
                 let mut deleted = None;
                 self.change(|world| {

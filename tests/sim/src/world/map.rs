@@ -142,6 +142,15 @@ impl World {
         self.spread_at_random(map);
     }
 
+    pub(super) fn add_labels(self: &Arc<Self>, name: &ContainerName, labels: &[phoenixmldb_types::Label]) {
+        let mut map = ClusterMap::clone(&self.map());
+        map.version += 1;
+        for container in map.containers.iter_mut().filter(|container| container.name == *name) {
+            Arc::make_mut(&mut container.labels).extend(labels.iter().cloned());
+        }
+        self.spread_at_random(map);
+    }
+
     /// Without a control plane: creates or deletes a container, unless that has been done already.
     pub(super) fn change_container(self: &Arc<Self>, name: &ContainerName, there: bool) {
         if self.map().container(name).is_some() == there {

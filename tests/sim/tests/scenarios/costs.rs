@@ -104,6 +104,7 @@ async fn load(here: &QueryCoordinator, count: u64, content: impl Fn(u64) -> Stri
         content: text.as_bytes(),
         media_type: None,
         metadata: None,
+        label: None,
     }));
     here.put_documents("sim", &documents, None, LIMIT).await.unwrap().iter().filter(|result| result.is_err()).count()
 }

@@ -37,7 +37,10 @@ fn a_deleted_container_survives_a_split_and_is_not_served() {
         split(cluster).await;
         for shard in cluster.view().await.shards.iter().map(|shard| ShardId(shard.id)) {
             let leader = crate::leader(&cluster.world, shard).await;
-            assert!(leader.replicas.count(shard, id).await.is_err(), "a node with an old map could read shard {shard}");
+            assert!(
+                leader.replicas.count(shard, id, &phoenixmldb_types::Visibility::ALL).await.is_err(),
+                "a node with an old map could read shard {shard}"
+            );
         }
         for _ in 0..2 {
             through.undelete_container(id, CONTAINER, LIMIT).await.unwrap();

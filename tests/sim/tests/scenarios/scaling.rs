@@ -166,6 +166,7 @@ fn a_batch_with_a_shard_key_visits_each_shard_a_few_times() {
                 content: text.as_bytes(),
                 media_type: None,
                 metadata: Some(Default::default()),
+                label: None,
             }));
             let before = visits(cluster);
             let stored = here.put_documents("sales", &documents, None, LIMIT).await.unwrap();

@@ -107,14 +107,14 @@ Examples:
         #[command(flatten)]
         flags: DescribeFlags,
     },
-    /// Change a container's schemas, default namespaces, history or expiry
+    /// Change a container's schemas, default namespaces, labels, history or expiry
     #[command(after_help = "\
 A setting that deletes existing documents or versions needs confirmation, or --yes.
 
 Examples:
   phoenixmldb-cluster container set orders --schema schemas/order.xsd --warn
   phoenixmldb-cluster container set letters --namespace tei=http://www.tei-c.org/ns/1.0
-  phoenixmldb-cluster container set orders --history 90d
+  phoenixmldb-cluster container set articles --history 90d --add-label embargo
   phoenixmldb-cluster container set sessions --expire-after 30d --history off")]
     Set {
         /// Container name
@@ -125,6 +125,9 @@ Examples:
         /// Delete documents, including existing ones, that have not changed for this long, such as 30d; off keeps them
         #[arg(long, value_name = "PERIOD", value_parser = period_ms)]
         expire_after: Option<u64>,
+        /// Allow documents to have this label, which restricts them to the roles that name it; repeatable, and permanent
+        #[arg(long, value_name = "LABEL", value_parser = phoenixmldb_types::Label::parse)]
+        add_label: Vec<phoenixmldb_types::Label>,
         #[command(flatten)]
         rules: RuleFlags,
         #[command(flatten)]
@@ -251,11 +254,12 @@ impl Command for Container {
                 let (prefix, after) = (prefix.unwrap_or_default(), start_after.unwrap_or_default());
                 return validate::run(&out, &client, &name, &prefix, after, summary.then(Default::default)).await;
             }
-            Self::Set { name, history, expire_after, rules, removal } => {
+            Self::Set { name, history, expire_after, add_label, rules, removal } => {
                 let settings = ContainerSettings { history_ms: history, expire_after_ms: expire_after };
-                let updated = set(&global, &client, &name, rules.into_change(&removal), settings).await?;
+                let updated = set(&global, &client, &name, rules.into_change(&removal), settings, &add_label).await?;
                 if out.json() {
                     let mut value = json!({ "name": name });
+                    add_labels(&mut value, &updated.labels);
                     add_settings(&mut value, updated.settings.unwrap_or_default());
                     updated.rules.unwrap_or_default().add_to(&mut value);
                     out.value("Container", &value)?;
@@ -288,6 +292,7 @@ async fn set(
     name: &str,
     change: RulesChange,
     settings: ContainerSettings,
+    labels: &[phoenixmldb_types::Label],
 ) -> Result<ContainerInfo, CliError> {
     let mut updated = None;
     let mut confirm = global.yes;
@@ -312,6 +317,10 @@ async fn set(
             answer = client.update_container_with(name, settings, UpdateOptions { confirm: true }).await;
         }
         updated = Some(answer?);
+    }
+    // Last, because a label cannot be taken back.
+    if !labels.is_empty() {
+        updated = Some(client.add_labels(name, labels.iter().map(ToString::to_string).collect()).await?);
     }
     updated.ok_or_else(|| CliError::usage("no setting was given").next("phoenixmldb-cluster container set --help"))
 }
@@ -341,7 +350,9 @@ fn print_rules(out: &Out, rules: &ContainerRules) -> Result<(), CliError> {
 /// only noted.
 async fn statistics(out: &Out, client: &Client, name: &str, per_shard: bool) -> GetContainerResponse {
     client.get_container_statistics(name, per_shard).await.unwrap_or_else(|error| {
-        out.note(&format!("note: statistics are unavailable: {error}; a large container needs a longer --timeout"));
+        let is_denied = error.code() == Some(phoenixmldb_client::Code::PermissionDenied);
+        let advice = if is_denied { "" } else { "; a large container needs a longer --timeout" };
+        out.note(&format!("note: statistics are unavailable: {error}{advice}"));
         GetContainerResponse::default()
     })
 }
@@ -375,6 +386,7 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
         if !found.colocated.is_empty() {
             value["colocated"] = json!(found.colocated);
         }
+        add_labels(&mut value, &found.labels);
         add_settings(&mut value, settings);
         rules.add_to(&mut value);
         if let Some(total) = &total {
@@ -404,6 +416,9 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
     }
     if !found.colocated.is_empty() {
         out.line(&format!("Co-located with: {}", found.colocated.join(", ")))?;
+    }
+    if !found.labels.is_empty() {
+        out.line(&format!("Labels: {}", found.labels.join(", ")))?;
     }
     if let Some(ms) = settings.history_ms {
         out.line(&format!("History: {}", period_text(ms)))?;
@@ -435,6 +450,12 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
 fn time(ms: u64) -> String {
     let time = i64::try_from(ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     time.map_or_else(|| "unknown".to_owned(), |time| format!("{time:.0}"))
+}
+
+fn add_labels(value: &mut serde_json::Value, labels: &[String]) {
+    if !labels.is_empty() {
+        value["labels"] = json!(labels);
+    }
 }
 
 /// Adds the settings that are on to the JSON form of a container.

@@ -26,5 +26,8 @@ pub(super) async fn close(client: &Client, folder: &Path) -> Result<(Client, Con
     let admin = Box::pin(close_all(options, &ca, CERTIFICATES)).await?;
     let tls = Some(ContextTls { ca: Some(ca), ..ContextTls::default() });
     let endpoints = client.options().nodes.clone();
-    Ok((admin, Context { endpoints, tls, user: Some(ADMIN.to_owned()), secret_file: Some(secret_file) }))
+    Ok((
+        admin,
+        Context { endpoints, tls, user: Some(ADMIN.to_owned()), secret_file: Some(secret_file), provider: None },
+    ))
 }

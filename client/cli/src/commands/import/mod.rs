@@ -11,7 +11,7 @@ use crate::global::Global;
 use crate::values::now;
 use csv_flags::CsvFlags;
 use phoenixmldb_import::{Existing, ImportOptions, Imported, SplitPath, Template};
-use phoenixmldb_types::shell;
+use phoenixmldb_types::{Label, shell};
 use progress::Progress;
 use std::path::PathBuf;
 use tell::Told;
@@ -65,6 +65,13 @@ pub(crate) struct Import {
     /// Skip documents that already exist, without comparing them
     #[arg(long)]
     resume: bool,
+    /// Label for the documents that have none from an export or --map-role
+    #[arg(long, value_parser = crate::values::label)]
+    label: Option<Label>,
+    /// Give a label, or - for none, to the documents that a MarkLogic role may read; repeatable, and the first match counts. Without
+    /// --label, other documents are rejected
+    #[arg(long, value_name = "ROLE=LABEL", value_parser = crate::values::role_label)]
+    map_role: Vec<(String, Label)>,
     #[command(flatten)]
     csv: CsvFlags,
 }
@@ -91,6 +98,7 @@ impl Command for Import {
             expects_dtds: self.dtd_defaults,
             catalog: self.catalog.clone(),
             rename: self.rename,
+            labeling: phoenixmldb_import::Labeling { roles: self.map_role.clone(), default: self.label.clone() },
             keep_extended_json: self.keep_extended_json,
             existing: match (self.overwrite, self.resume) {
                 (true, _) => Existing::Overwrite,

@@ -16,6 +16,8 @@ const REPEATED_QUERIES_MAX: usize = 20;
 pub(super) struct Checks {
     pub(super) comparisons: Comparisons,
     paths: AccessPaths,
+    /// Asks in place of the client that has all labels, if containers have hidden documents.
+    pub(super) restricted: Option<Client>,
 }
 
 impl Checks {
@@ -23,18 +25,20 @@ impl Checks {
     pub(super) async fn of_committed(&mut self, client: &Client, container: &mut Container) {
         let snapshot = container.snapshot();
         let query = as_text(container.query("«contents»"));
-        let contents = query.ask(client).await;
+        let contents = self.ask(&query, client).await;
         self.compare("now", &query, &snapshot.answer(&query.text), &contents);
         for _ in 0..queries_per_step() {
             let query = as_text(next_query(container));
             let expected = snapshot.answer(&query.text);
-            self.compare("now", &query, &expected, &query.ask(client).await);
+            let reply = self.ask(&query, client).await;
+            self.compare("now", &query, &expected, &reply);
             // Between two current reads, an old one must neither trust their caches nor spoil them.
             if let Some((then, earlier)) = container.history.choose(&mut container.grammar.random) {
-                let reply = query.at(Some(*then)).ask(client).await;
+                let reply = self.ask(&query.at(Some(*then)), client).await;
                 self.compare("at an old timestamp", &query, &earlier.answer(&query.text), &reply);
             }
-            self.compare("when repeated", &query, &expected, &query.ask(client).await);
+            let reply = self.ask(&query, client).await;
+            self.compare("when repeated", &query, &expected, &reply);
         }
         container.history.push((contents.timestamp(), snapshot));
     }
@@ -51,6 +55,14 @@ impl Checks {
     /// The access paths that no query has taken. A single rule is not expected to take them all.
     pub(super) fn missed_paths(&self) -> Vec<&'static str> {
         if chosen_rule().is_some() { Vec::new() } else { self.paths.never_taken() }
+    }
+
+    /// A restricted caller is not told its access paths. The caller who goes first takes the same ones, and fills their caches.
+    async fn ask(&mut self, query: &Query, client: &Client) -> Reply {
+        let reply = query.ask(client).await;
+        let Some(restricted) = &self.restricted else { return reply };
+        self.paths.record(&query.text, &reply);
+        query.ask(restricted).await
     }
 
     fn compare(&mut self, when: &str, query: &Query, expected: &Answer, reply: &Reply) {

@@ -195,7 +195,7 @@ impl Container {
         };
         let content = document.text(self.definition.format).into();
         self.documents.insert(name.to_owned(), document);
-        NewDocument { name: name.to_owned(), content, metadata }
+        NewDocument { name: name.to_owned(), content, metadata, label: None }
     }
 
     fn update_group_in_model(&mut self) -> String {

@@ -75,8 +75,12 @@ impl Container {
         let name = self.definition.name;
         self.client.rename_container(name, "aside").await.unwrap();
         create(&self.client, name, "", &[]).await;
-        load(&self.client, name, vec![NewDocument { name: "decoy".into(), content: "<o/>".into(), metadata: None }])
-            .await;
+        load(
+            &self.client,
+            name,
+            vec![NewDocument { name: "decoy".into(), content: "<o/>".into(), metadata: None, label: None }],
+        )
+        .await;
         let count = Query::new(format!("count(collection('{name}'))"));
         let meanwhile = count.ask(&self.client).await.timestamp();
         self.client.delete_container(name, false).await.unwrap();

@@ -5,6 +5,7 @@
 //! | a shape of document, index or query | `grammar.txt` |
 //! | a kind of write | `container.rs` |
 //! | an operation on history or on a whole container | `lifecycle.rs` |
+//! | a way to hide documents | `labels.rs` |
 //! | a kind of container or step | this file |
 //! | an access path | `access_paths.rs`, and pass its thresholds through the executor's `scaled` |
 //!
@@ -14,6 +15,7 @@ mod access_paths;
 mod checks;
 mod container;
 mod grammar;
+mod labels;
 mod lifecycle;
 mod model;
 mod partners;
@@ -83,7 +85,17 @@ async fn commit(transaction: Transaction) -> bool {
 
 async fn take(step: Step, client: &Client, container: &mut Container, checks: &mut Checks) {
     println!("{}: {step:?}", container.definition.name);
+    let is_restricted = checks.restricted.is_some();
+    if is_restricted {
+        container.write_hidden(8).await;
+    }
     match step {
+        // A hidden document takes its unique values, as documented.
+        Step::Uniqueness if is_restricted => {
+            let withdrawn = container.withdraw().await;
+            checks.of_committed(client, container).await;
+            container.publish(withdrawn).await;
+        }
         Step::Batch => container.put_batch(30).await,
         Step::Writes => container.write_some(None).await,
         Step::Update => container.update(None).await,
@@ -93,7 +105,8 @@ async fn take(step: Step, client: &Client, container: &mut Container, checks: &m
         Step::Lifecycle(step) => container.undergo(step).await,
         Step::Commit | Step::Rollback => {
             let before = container.documents.clone();
-            let transaction = client.begin(TransactionOptions::default()).await.unwrap();
+            let transaction =
+                checks.restricted.as_ref().unwrap_or(client).begin(TransactionOptions::default()).await.unwrap();
             container.write_some(Some(&transaction)).await;
             container.update(Some(&transaction)).await;
             checks.of_uncommitted(&transaction, container).await;
@@ -110,14 +123,14 @@ async fn take(step: Step, client: &Client, container: &mut Container, checks: &m
         }
     }
     checks.of_committed(client, container).await;
-    if matches!(step, Step::Uniqueness) {
+    if matches!(step, Step::Uniqueness) && !is_restricted {
         container.drop_unique_index().await;
     }
 }
 
 /// Takes a new cluster through one round for each cache size, and one with columns. Each round begins with a restart, and
 /// includes a split.
-async fn run(seed: u64, checks: &mut Checks) {
+async fn run(seed: u64, has_labels: bool, checks: &mut Checks) {
     let nodes = if seed.is_multiple_of(4) { 3 } else { 1 };
     println!("seed {seed}, nodes: {nodes}");
     let mut random = SmallRng::seed_from_u64(seed);
@@ -142,6 +155,13 @@ async fn run(seed: u64, checks: &mut Checks) {
                 containers.push(container);
             }
             partners::create(servers.client(), "keyed").await;
+            if has_labels {
+                let names = Vec::from_iter(CONTAINERS.iter().map(|it| it.name).chain([partners::CONTAINER]));
+                checks.restricted = Some(labels::restrict(servers.client(), &names).await);
+                for container in &mut containers {
+                    container.write_hidden(INITIAL_PUTS / 4).await;
+                }
+            }
         }
         let mut steps = Vec::new();
         for target in 0..containers.len() {
@@ -175,14 +195,23 @@ async fn run(seed: u64, checks: &mut Checks) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_access_path_gives_the_answers_of_a_plain_model() {
+    Box::pin(compare(false, drill_size(1, 12_000))).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_access_path_hides_what_a_restricted_caller_may_not_see() {
+    Box::pin(compare(true, drill_size(1, 20_000))).await;
+}
+
+/// Runs histories until they have made this many comparisons.
+async fn compare(has_labels: bool, wanted: usize) {
     let _turn = turn().await;
     let mut seed = random::seed();
     let mut checks = Checks::default();
-    let wanted = drill_size(1, 12_000);
     while checks.comparisons.total < wanted
         || (checks.comparisons.total < COVERAGE_COMPARISONS_MAX && !checks.missed_paths().is_empty())
     {
-        Box::pin(run(seed, &mut checks)).await;
+        Box::pin(run(seed, has_labels, &mut checks)).await;
         println!("to repeat this history: PHOENIXMLDB_SEED={seed}\n{checks:?}");
         checks.comparisons.assert_agreement();
         seed = seed.wrapping_add(1);

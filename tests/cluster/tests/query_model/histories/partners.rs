@@ -26,6 +26,7 @@ pub(super) async fn create(client: &Client, beside: &str) {
     let options = ContainerOptions { shard_key_path: "/p/@g".to_owned(), indexes, ..Default::default() };
     let placement = ContainerPlacement { colocate_with: beside.to_owned(), ..Default::default() };
     client.create_placed_container(CONTAINER, options, Some(placement), Default::default(), false).await.unwrap();
-    let document = |(name, content): (String, String)| NewDocument { name, content: content.into(), metadata: None };
+    let document =
+        |(name, content): (String, String)| NewDocument { name, content: content.into(), metadata: None, label: None };
     load(client, CONTAINER, documents().map(document)).await;
 }
