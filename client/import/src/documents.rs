@@ -16,6 +16,7 @@ use crate::source::{Failure, Metadata, Refusal, Source, Stop, Take};
 use crate::split::path::SplitPath;
 use crate::split::{json, xml};
 use crate::{binary, from_json};
+use phoenixmldb_types::label::LABEL_KEY;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_xdm::input::{TextReader, decode_text};
 use phoenixmldb_xdm::json::is_json;
@@ -57,7 +58,18 @@ impl Reading {
             return take(self.whole_file(found, naming).map_err(|why| Failure::Rejected(Refusal::new(what, why))));
         }
         let mut unread_bytes = None;
-        let mut give = |name: String, record: Record| match take(self.record(found, naming, name, record)) {
+        // The parts of a labeled document are as confidential as the whole.
+        let exported =
+            if let Sidecar::Exported(beside) = &found.sidecar { exported_metadata(beside) } else { Ok(None) };
+        let label = match exported {
+            Ok(metadata) => {
+                metadata.and_then(|mut all| all.remove_entry(LABEL_KEY)).map(|label| Metadata::from([label]))
+            }
+            Err(why) => return take(Err(Failure::Rejected(Refusal::new(found.path.clone(), why)))),
+        };
+        let labeled = |source: Source| Source { metadata: label.clone(), ..source };
+        let mut give = |name: String, record: Record| match take(self.record(found, naming, name, record).map(labeled))
+        {
             ControlFlow::Continue(()) => Ok(()),
             ControlFlow::Break(()) => Err(Halt::Canceled),
         };

@@ -294,7 +294,7 @@ impl<'a> Store<'a> {
             options.is_some_and(|options| options.preserve_whitespace == Some(false))
         });
         let unread = "a document of this name exists, and could not be read to compare it, which needs the get permission; \
-                      add --overwrite or --resume";
+                      add --overwrite or --resume, or choose another name if it has a label that you lack";
         let compared = match (self.existing, other) {
             // A malformed document cannot be the one that has its name.
             (Existing::Skip, _) => check(source),

@@ -38,6 +38,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
+type Departures = parking_lot::Mutex<std::collections::BTreeMap<ContainerId, phoenixmldb_types::Departed>>;
+
 /// Serves the requests of clients on one node. Cloning is cheap, and each request works on a clone with its own options.
 #[derive(Clone)]
 pub struct Coordinator {
@@ -48,6 +50,8 @@ pub struct Coordinator {
     original: Option<Original>,
     /// Takes the place of the caller's labels, for a read on behalf of another node's request.
     given_visibility: Option<Visibility>,
+    /// What a query at a chosen timestamp has found out about the containers that it reads.
+    departures: Option<Arc<Departures>>,
     /// The request may use a container that an atomic restore has not finished.
     sees_restores: bool,
     /// The container that the request means, whatever its name has stood for at other times.
@@ -111,6 +115,7 @@ impl Coordinator {
             is_verbatim: false,
             original: None,
             given_visibility: None,
+            departures: None,
             sees_restores: false,
             meant_container: None,
             given_timestamp: None,
@@ -204,7 +209,11 @@ impl Coordinator {
     /// A clone whose reads see this, whatever its caller may see.
     #[must_use]
     pub fn seeing(&self, visible: Visibility) -> Self {
-        Self { given_visibility: Some(visible), ..self.clone() }
+        Self { departures: visible.is_past.then(Arc::default), given_visibility: Some(visible), ..self.clone() }
+    }
+
+    pub(crate) fn departures(&self) -> Option<&Departures> {
+        self.departures.as_deref()
     }
 
     pub(crate) fn given_visibility(&self) -> Option<&Visibility> {
@@ -227,7 +236,7 @@ impl Coordinator {
     }
 
     pub fn with_given_timestamp(self, at: Option<u64>) -> Self {
-        Self { given_timestamp: at.map(Timestamp), ..self }
+        Self { given_timestamp: at.map(Timestamp), departures: at.map(|_| Arc::default()), ..self }
     }
 
     pub fn given_timestamp(&self) -> Option<Timestamp> {

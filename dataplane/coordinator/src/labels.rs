@@ -16,12 +16,16 @@ impl Coordinator {
     /// What the request may read of a container.
     #[must_use]
     pub fn visibility(&self, container: &MapContainer) -> Visibility {
-        if let Some(given) = self.given_visibility() {
-            return given.clone();
+        let mut visible = self.given_visibility().cloned().unwrap_or_else(|| {
+            let labels = self.caller().rights.labels(container.name.as_str(), self.call().needed);
+            let is_past = self.given_timestamp().is_some() && labels != Labels::All;
+            let is_restricted = labels.first_missing(&*container.labels).is_some();
+            Visibility { labels, is_past, is_restricted, ..Visibility::default() }
+        });
+        if let Some(known) = self.departures() {
+            visible.departed = known.lock().get(&container.id).cloned().unwrap_or_default();
         }
-        let labels = self.caller().rights.labels(container.name.as_str(), self.call().needed);
-        let is_past = self.given_timestamp().is_some() && labels != Labels::All;
-        Visibility { is_restricted: labels.first_missing(&*container.labels).is_some(), is_past, labels }
+        visible
     }
 
     /// As [`Self::visibility`], for a history or a feed.

@@ -347,3 +347,7 @@ pub const LOSS_PAGES_MAX: usize = 100;
 /// Attempts of a stale read with the timestamp of only some shards, in attempts: one finds a directory, the next finds the
 /// documents, and the third reads them.
 pub const NARROW_STALE_ATTEMPTS_MAX: usize = 3;
+
+/// Most documents that may have been deleted or moved since the time at which a restricted caller reads a container with a shard key.
+/// Each costs two reads, and every shard is sent their names.
+pub const DEPARTED_DOCUMENTS_MAX: usize = 100_000;

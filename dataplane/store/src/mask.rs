@@ -7,7 +7,8 @@ use crate::kv::{KvError, Snapshot};
 use crate::label_tallies;
 use crate::mvcc::{self, Record, VersionInfo};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ContainerId, Label, Labels, ShardId, Timestamp, Visibility};
+use phoenixmldb_types::{ContainerId, Departed, Label, Labels, ShardId, Timestamp, Visibility};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A [`Visibility`] on one shard.
@@ -16,6 +17,9 @@ pub struct Mask {
     labels: Labels,
     hidden: Option<Arc<[Label]>>,
     checks_current: bool,
+    /// The keys of the documents in [`Departed::Cleared`].
+    cleared: BTreeSet<Vec<u8>>,
+    only_departed: bool,
 }
 
 impl Mask {
@@ -31,7 +35,10 @@ impl Mask {
         let checks_current = visibility.is_past
             && (visibility.is_restricted || !hidden.is_empty())
             && !planted::on(Bug::PastIgnoresCurrentLabel);
-        Ok(Self { labels, hidden: (!hidden.is_empty()).then(|| hidden.into()), checks_current })
+        let names = if let Departed::Cleared(names) = &visibility.departed { &**names } else { &[] };
+        let cleared = names.iter().map(|name| crate::keyspace::document(shard, container, name)).collect();
+        let only_departed = visibility.departed == Departed::Only;
+        Ok(Self { labels, hidden: (!hidden.is_empty()).then(|| hidden.into()), checks_current, cleared, only_departed })
     }
 
     #[must_use]
@@ -58,9 +65,10 @@ impl Mask {
             return Ok(is_covered);
         }
         Ok(match mvcc::record_at(view, document, Timestamp::MAX)? {
+            Some(Record::Delete { .. }) if self.cleared.contains(document) => true,
             // A new shard key may have moved the document, and its label is then unknown here.
-            Some(Record::Delete { .. }) if info.placed_by.is_some() => false,
-            current => current.is_none_or(|current| self.labels.covers(current.label())),
+            Some(Record::Delete { .. }) if info.placed_by.is_some() => self.only_departed,
+            current => !self.only_departed && current.is_none_or(|current| self.labels.covers(current.label())),
         })
     }
 

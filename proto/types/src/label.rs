@@ -1,7 +1,7 @@
 //! Labels, which restrict documents to the callers whose grants name them, and the authors of versions.
 
 use crate::limits::{AUTHOR_NAME_BYTES_MAX, LABEL_BYTES_MAX};
-use crate::name::NameError;
+use crate::name::{DocumentName, NameError};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
@@ -116,11 +116,27 @@ pub struct Visibility {
     pub is_past: bool,
     /// The container is known to have other labels, though perhaps not on every shard.
     pub is_restricted: bool,
+    /// Counts only with `is_past`.
+    pub departed: Departed,
+}
+
+/// Which documents a shard shows that have left it since the timestamp of a read. A shard key can have taken them to another shard,
+/// so only a coordinator can find their current labels.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
+pub enum Departed {
+    /// None of them.
+    #[default]
+    Hidden,
+    /// These, whose current labels the reader has.
+    Cleared(Arc<[DocumentName]>),
+    /// All of them and no other document, for the coordinator that is to clear them.
+    Only,
 }
 
 impl Visibility {
     /// For the node's own work, and for directories, whose entries have no labels.
-    pub const ALL: Self = Self { labels: Labels::All, is_past: false, is_restricted: false };
+    pub const ALL: Self =
+        Self { labels: Labels::All, is_past: false, is_restricted: false, departed: Departed::Hidden };
 }
 
 /// Who has written a version.

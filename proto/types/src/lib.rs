@@ -87,7 +87,7 @@ pub use index_changes::{IndexChange, IndexChanges};
 pub use index_path::IndexPath;
 pub use index_prefixes::with_prefixes;
 pub use key_path::{KeyName, KeyPathError, KeyStep, ShardKeyPath};
-pub use label::{Actor, Author, Label, Labels, Visibility};
+pub use label::{Actor, Author, Departed, Label, Labels, Visibility};
 pub use media_type::MediaType;
 pub use metadata::Metadata;
 pub use name::{ContainerName, DocumentName, NameError};

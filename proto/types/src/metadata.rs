@@ -78,8 +78,7 @@ impl Metadata {
     /// Removes keys, then sets values, also for removed keys. A key that does not exist can be removed.
     #[must_use]
     pub fn changed<'a>(mut self, remove: impl IntoIterator<Item = &'a str>, set: Self) -> Self {
-        // Code that clears all keys must not publish a document.
-        for key in remove.into_iter().filter(|key| *key != LABEL_KEY) {
+        for key in remove {
             self.0.remove(key);
         }
         self.0.extend(set.0);

@@ -288,8 +288,8 @@ async fn ask_everything(address: &str, start: u64) -> Answers {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_reveals_a_hidden_document() {
     let _turn = turn().await;
-    // Times, and texts that are random or made of times.
-    let varying = Regex::new(r#"\d{13,}|(elapsed|age|lag|idle|remaining)_[um]s: \d+|(cursor|token|transaction_id): "[^"]*"|127\.0\.0\.1:\d+"#).unwrap();
+    // Times and log positions, and texts that are random or made of times.
+    let varying = Regex::new(r#"\d{13,}|((elapsed|age|lag|idle|remaining)_[um]s|read_timestamp|applied_index): \d+|(cursor|token|transaction_id|Info \{ id): "[^"]*"|127\.0\.0\.1:\d+"#).unwrap();
     for shard_key_path in ["", "/a/id"] {
         let run = async |has_hidden: bool| {
             let folder = tempfile::tempdir().unwrap();

@@ -1,7 +1,9 @@
 //! An embargo from draft to publication, and through backups, exports and a failover.
 
-use phoenixmldb_client::v1::{ChangeKind, ListChangesRequest};
+use phoenixmldb_client::documents::ListOptions;
+use phoenixmldb_client::v1::{ChangeKind, Consistency, ListChangesRequest};
 use phoenixmldb_client::{Client, Credentials};
+use phoenixmldb_cluster_tests::answers::Query;
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, signed_in, user};
 use phoenixmldb_cluster_tests::{cli_command, healthy, http, ok, refused, small_single, turn};
 use serde_json::{Value, json};
@@ -71,7 +73,8 @@ async fn an_embargo_holds_from_draft_to_withdrawal_and_in_every_copy() {
     let after = public.client().list_changes(feed.clone()).await.unwrap().cursor;
 
     assert_eq!([ok(&put("--label embargo")), ok(&put("--metadata status=draft"))], ["", ""]);
-    anna.says("metadata remove articles a1 dbxml:label");
+    assert!(refused(&anna.run("metadata remove articles a1 dbxml:label")).1.contains("set it to the empty string"));
+    anna.says("metadata set articles a1 status=final --replace");
     assert_eq!(anna.says("label articles a1"), "embargo");
     assert!(refused(&public.run("get articles a1")).1.contains("does not exist"));
     anna.says("label articles a1 --none");
@@ -98,7 +101,7 @@ async fn an_embargo_holds_from_draft_to_withdrawal_and_in_every_copy() {
     let authorized =
         |line: &str| http::request(&node.client, line).header("Authorization", &format!("Bearer {}", anna.key));
     let stored = authorized("PUT /v1/containers/articles/documents/a2").header("Phoenixml-Label", "embargo");
-    assert_eq!(stored.body("application/xml", "<a/>").send().await.status, 201);
+    assert_eq!(stored.body("application/xml", "<article/>").send().await.status, 201);
     let page = authorized("GET /v1/containers/articles/documents/a2").send().await;
     assert_eq!(page.headers["phoenixml-label"], "embargo");
     assert_eq!(
@@ -118,7 +121,10 @@ async fn an_embargo_holds_from_draft_to_withdrawal_and_in_every_copy() {
     chief.says(&format!("export articles {}", path("exported")));
     chief.says(&format!("import imported {}", path("exported")));
     chief.says(&format!("import imported {} --prefix new/ --label legal", path("a.xml")));
-    for (container, labels) in [("restored", "embargo,embargo"), ("imported", "embargo,embargo,legal")] {
+    chief.says(&format!("import split {} --split /article", path("exported")));
+    assert!(refused(&anna.run("query dbxml:put('articles/a2',<a/>,map{'label':()})")).1.contains("'-' for none"));
+    let both = "embargo,embargo";
+    for (container, labels) in [("restored", both), ("split", both), ("imported", "embargo,embargo,legal")] {
         let query = format!("query string-join(sort(collection('{container}')!dbxml:label(.)),',')");
         assert_eq!([chief.says(&query), public.says(&query)], [labels, ""]);
     }
@@ -133,7 +139,7 @@ async fn labels_and_authors_outlast_a_split_and_a_failover() {
     chief.says("container create articles");
     chief.says("container set articles --add-label embargo");
     let load =
-        "for $n in 1 to 40 return dbxml:put('articles/' || $n, <a/>, map { 'label': ('embargo')[$n mod 2 = 1] })";
+        "for $n in 1 to 40 return dbxml:put('articles/' || $n, <a/>, map { 'label': ('-', 'embargo')[$n mod 2 + 1] })";
     anna.client()
         .transaction(|txn| async move { txn.execute_with(load, Vec::new(), Default::default()).await })
         .await
@@ -150,4 +156,56 @@ async fn labels_and_authors_outlast_a_split_and_a_failover() {
     servers.cluster.nodes[0].kill().unwrap();
     assert_eq!(totals(), ["40", "20"]);
     assert_eq!(anna.history("articles", "7"), ["put embargo anna"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_document_that_has_changed_its_shard_is_hidden_in_the_past_only_by_its_current_label() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (_node, open) = small_single(folder.path()).await;
+    let [chief, _, public] = staff(&open).await;
+    let (chief, public) = (chief.client(), public.client());
+    let options =
+        phoenixmldb_client::v1::ContainerOptions { shard_key_path: "/a/@key".to_owned(), ..Default::default() };
+    chief.create_container("articles", options, false).await.unwrap();
+    chief.add_labels("articles", vec!["embargo".to_owned()]).await.unwrap();
+    let names = Vec::from_iter((10..26).map(|n| n.to_string()));
+    let mut at = 0;
+    for key in ["old", "new"] {
+        for name in &names {
+            let stored = chief.put_document("articles", name, format!("<a key='{key}{name}'/>")).await.unwrap();
+            at = if key == "old" { stored.document.unwrap().version } else { at };
+        }
+    }
+    // Half are withdrawn after their move, and half of each kind are then deleted.
+    let (withdrawn, visible) = names.split_at(8);
+    for name in withdrawn {
+        chief.set_label("articles", name, Some("embargo")).await.unwrap();
+    }
+    for name in names.iter().step_by(2) {
+        chief.delete_document("articles", name, false).await.unwrap();
+    }
+
+    let query = Query::new("sort(collection('articles') ! substring(a/@key, 4))").at(Some(at));
+    assert_eq!(query.ask(&public).await.texts().unwrap(), visible);
+    let listed = public
+        .list_documents_with("articles", ListOptions { at_timestamp: Some(at), ..Default::default() })
+        .await
+        .unwrap();
+    assert_eq!(Vec::from_iter(listed.documents.into_iter().map(|it| it.name)), visible);
+    let batch = public.get_documents("articles", names.clone(), Consistency::Strong, Some(at)).await.unwrap();
+    let mut found =
+        Vec::from_iter(batch.documents.into_iter().map(|it| it.document.unwrap().name).chain(batch.omitted));
+    found.sort();
+    assert_eq!(found, visible);
+    for name in &names {
+        let [seen, all] = [&public, &chief]
+            .map(async |client| client.list_versions("articles", name, None, 0).await.unwrap().versions.len());
+        assert_eq!(seen.await, if visible.contains(name) { all.await } else { 0 }, "{name}");
+        assert_eq!(
+            public.get_document_at("articles", name, at, Consistency::Strong).await.is_ok(),
+            visible.contains(name),
+            "{name}"
+        );
+    }
 }

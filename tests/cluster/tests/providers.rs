@@ -191,6 +191,12 @@ async fn tokens_are_verified_on_every_node_through_a_rotation_and_an_outage() {
     assert!(anna.document_exists("articles", "a0").await.unwrap());
     root.map_group("corp", "news", Vec::new()).await.unwrap();
     assert!(!anna.document_exists("articles", "a0").await.unwrap());
-    root.remove_provider("corp").await.unwrap();
+    let login = format!("Bearer {}", root.create_key("root", None).await.unwrap().key);
+    for status in [200, 404] {
+        assert_eq!(
+            http::request(&nodes[1], "DELETE /v1/providers/corp").header("Authorization", &login).send().await.status,
+            status
+        );
+    }
     assert_eq!(refusal(anna.who_am_i().await).get("token"), Some("issuer"));
 }

@@ -146,7 +146,9 @@ pub async fn define_labels(client: &Client, name: &str, labels: &BTreeSet<Label>
         client.list_containers(false).await?.into_iter().find(|known| known.name == name).unwrap_or_default().labels;
     let missing = Vec::from_iter(labels.iter().map(ToString::to_string).filter(|label| !known.contains(label)));
     if !missing.is_empty() {
-        client.add_labels(name, missing).await?;
+        let what = format!("container {name} needs the labels {}", missing.join(", "));
+        let added = client.add_labels(name, missing).await.map_err(JobError::from);
+        added.map_err(|error| JobError { why: format!("{what}: {}", error.why), ..error })?;
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use crate::gate::passwords::Hashing;
 use crate::limits::MAP_WAIT_MS_MAX;
 use crate::security::provider_keys::ProviderKeys;
 use crate::view::View;
-use phoenixmldb_access::{AccessError, Call, Caller, Grant, names, roles};
+use phoenixmldb_access::{Call, Caller, Grant, names, roles};
 use phoenixmldb_oidc::{discovery, settings};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::access_service_server::AccessService;
@@ -44,16 +44,18 @@ pub(crate) struct AccessRpc {
     provider_keys: Arc<ProviderKeys>,
 }
 
-fn invalid(error: &AccessError) -> PublicError {
-    PublicError::new(Code::InvalidArgument, error.to_string()).help("phoenixmldb-cluster role set --help")
-}
-
 fn refused(refusal: &AccessRefusal) -> PublicError {
     PublicError::new(refusal.code(), refusal.to_string()).help(refusal.help())
 }
 
+/// The refusal of a call whose subject does not exist, which is status 404 over HTTP.
+fn not_found(refusal: &AccessRefusal) -> PublicError {
+    refused(refusal).with("missing", "true")
+}
+
 fn name(text: &str) -> Result<String, PublicError> {
-    names::name(text).map_err(|error| invalid(&error))
+    names::name(text)
+        .map_err(|error| PublicError::new(Code::InvalidArgument, error.to_string()).help("correct the name"))
 }
 
 fn role_names(roles: &[String]) -> Result<BTreeSet<String>, PublicError> {
@@ -99,7 +101,7 @@ impl AccessRpc {
         let name = given.trim().to_lowercase();
         match self.access()?.providers.contains_key(&name) {
             true => Ok(name),
-            false => Err(refused(&AccessRefusal::ProviderNotFound(name))),
+            false => Err(not_found(&AccessRefusal::ProviderNotFound(name))),
         }
     }
 
@@ -192,6 +194,9 @@ impl AccessService for AccessRpc {
     async fn set_user(&self, request: Request<SetUserRequest>) -> Result<Response<SetUserResponse>, Status> {
         let SetUserRequest { name: given, password, roles } = request.get_ref();
         let name = name(given)?;
+        if !self.access()?.users.contains_key(&name) {
+            return Err(not_found(&AccessRefusal::UserNotFound(name)).into());
+        }
         let roles = if roles.is_empty() { None } else { Some(role_names(roles)?) };
         let password = match password {
             Some(password) => {
@@ -207,7 +212,7 @@ impl AccessService for AccessRpc {
     async fn remove_user(&self, request: Request<RemoveUserRequest>) -> Result<Response<RemoveUserResponse>, Status> {
         let name = name(&request.get_ref().name)?;
         if !self.access()?.users.contains_key(&name) {
-            return Err(refused(&AccessRefusal::UserNotFound(name)).into());
+            return Err(not_found(&AccessRefusal::UserNotFound(name)).into());
         }
         let missing_nodes = self.change(&request, AccessChange::RemoveUser { name }).await?;
         Ok(Response::new(RemoveUserResponse { missing_nodes }))
@@ -238,7 +243,7 @@ impl AccessService for AccessRpc {
     async fn remove_role(&self, request: Request<RemoveRoleRequest>) -> Result<Response<RemoveRoleResponse>, Status> {
         let name = name(&request.get_ref().name)?;
         if !self.access()?.roles.contains_key(&name) && !roles::is_fixed(&name) {
-            return Err(refused(&AccessRefusal::RoleNotFound(name)).into());
+            return Err(not_found(&AccessRefusal::RoleNotFound(name)).into());
         }
         let missing_nodes = self.change(&request, AccessChange::RemoveRole { name }).await?;
         Ok(Response::new(RemoveRoleResponse { missing_nodes }))
@@ -269,7 +274,7 @@ impl AccessService for AccessRpc {
     async fn remove_key(&self, request: Request<RemoveKeyRequest>) -> Result<Response<RemoveKeyResponse>, Status> {
         let id = request.get_ref().id.trim().to_owned();
         if !self.access()?.keys.contains_key(&id) {
-            return Err(refused(&AccessRefusal::KeyNotFound(id)).into());
+            return Err(not_found(&AccessRefusal::KeyNotFound(id)).into());
         }
         let missing_nodes = self.change(&request, AccessChange::RemoveKey { id }).await?;
         Ok(Response::new(RemoveKeyResponse { missing_nodes }))
@@ -394,7 +399,7 @@ impl AccessService for AccessRpc {
             .map_err(|refusal| phoenixmldb_controller::controller::refused(&refusal))?;
         let discovery = discovery::discover(&settings).await.map_err(|error| {
             PublicError::new(Code::Refused, error.0)
-                .help("check the issuer, that every node can reach it, and that its CA is trusted")
+                .help("check the issuer, and that every node can reach it; for a private CA, use oidc add --ca-file")
         })?;
         Ok(Response::new(SetProviderResponse { missing_nodes: self.change(&request, set(discovery)).await? }))
     }
@@ -416,7 +421,9 @@ impl AccessService for AccessRpc {
         // A misspelled group must not look as if it had lost its roles.
         let is_mapped = self.access()?.providers.get(&name).is_some_and(|it| it.mappings.contains_key(group));
         if group.is_empty() || roles.is_empty() && !is_mapped {
-            return Err(invalid(format!("identity provider {name} has no group {group:?}")).into());
+            return Err(invalid(format!("identity provider {name} has no group {group:?}"))
+                .with("missing", "true")
+                .into());
         }
         let change = AccessChange::Provider { name, change: ProviderChange::Map { group: group.clone(), roles } };
         Ok(Response::new(MapGroupResponse { missing_nodes: self.change(&request, change).await? }))

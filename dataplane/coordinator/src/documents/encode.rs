@@ -23,6 +23,16 @@ pub fn bounded_metadata(metadata: Metadata) -> Result<Metadata, CoordinatorError
     Ok(metadata)
 }
 
+/// Refuses to remove a label among other keys: code that clears all keys must not publish a document.
+pub fn check_removed_keys<'a>(mut keys: impl Iterator<Item = &'a str>) -> Result<(), CoordinatorError> {
+    if keys.any(|key| key == phoenixmldb_types::label::LABEL_KEY) {
+        let rule =
+            "dbxml:label cannot be removed as a key; to publish the document, set it to the empty string".to_owned();
+        return Err(CoordinatorError::Field { field: "metadata", rule });
+    }
+    Ok(())
+}
+
 fn parse_options(container: &MapContainer, is_verbatim: bool) -> ParseOptions {
     // Updates keep whitespace in any container, so a stored document may have some.
     let strip_whitespace = container.strip_whitespace && !is_verbatim;

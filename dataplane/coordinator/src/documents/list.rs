@@ -151,7 +151,8 @@ impl Coordinator {
             if request.range.is_some() {
                 this.check_all_labels(&container)?;
             }
-            let (visible, read) = (&this.visibility(&container), point.read);
+            let read = point.read;
+            let visible = &this.visibility_within(&container, (prefix, after), read, deadline).await?;
             let page = PageRequest {
                 container: container.id,
                 visible,

@@ -7,6 +7,7 @@ mod bundles;
 pub(crate) mod containers;
 pub mod coverage;
 pub(crate) mod deletions;
+mod departures;
 mod directory_repair;
 pub mod encode;
 mod idempotency_keys;

@@ -264,8 +264,11 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<ReadAnswer, CoordinatorError> {
         let DocumentRef { container, name } = document;
-        let request =
-            ReadRequest { container: container.id, visible: &self.visibility(container), name, read, content };
+        let mut visible = self.visibility(container);
+        if super::departures::needs_clearing(container, &visible) {
+            visible = self.clearing(container, &visible, vec![name.clone()], deadline).await?;
+        }
+        let request = ReadRequest { container: container.id, visible: &visible, name, read, content };
         let (found, served, shard) = self.read_stored(hash, request, deadline).await?;
         let info = |stored| DocumentInfo {
             container: container.name.clone(),

@@ -99,7 +99,16 @@ impl Coordinator {
             hashes = directory.values().filter_map(key_hash).collect();
         }
         let visible = &self.visibility(container);
+        let mut unread =
+            if super::departures::needs_clearing(container, visible) { hashes.clone() } else { Vec::new() };
         let mut found = self.read_by_hash((container.id, visible), hashes, BATCH_BYTES_MAX, read, deadline).await?;
+        unread.retain(|(name, _)| !found.contains_key(name));
+        if !unread.is_empty() {
+            let names = unread.iter().map(|(name, _)| name.clone()).collect();
+            let cleared = &self.clearing(container, visible, names, deadline).await?;
+            // Without their content, which the caller then reads alone.
+            found.append(&mut Box::pin(self.read_by_hash((container.id, cleared), unread, 0, read, deadline)).await?);
+        }
         let entry = |name: &DocumentName| match found.remove(name) {
             Some(Located { shard, stored, content: Some(content) }) => {
                 let info = DocumentInfo {

@@ -138,9 +138,17 @@ impl Coordinator {
             let name = self.meant_name(&container, request.name, deadline).await?;
             let at = self.now(limit).await?.min(request.before.unwrap_or(Timestamp::MAX).prev());
             let scope = VersionScope::Document(name.clone());
+            let mut visible = self.visibility_of_past(&container);
+            if super::departures::needs_clearing(&container, &visible) {
+                visible = self.clearing(&container, &visible, vec![name.clone()], deadline).await?;
+                // A former shard would show the deletion by which the document has left it.
+                if visible.departed == phoenixmldb_types::Departed::Hidden {
+                    visible.labels = std::iter::empty().collect();
+                }
+            }
             let wanted = &ShardVersionsRequest {
                 container: container.id,
-                visible: self.visibility_of_past(&container),
+                visible,
                 scope,
                 at,
                 is_stale: false,

@@ -4,7 +4,7 @@ use crate::change::permission_for;
 use crate::change::{DocumentKey, Home, Write};
 use crate::coordinator::Coordinator;
 use crate::documents::blocks::may_refer_to_blocks;
-use crate::documents::encode::{bounded_metadata, encode_binary, encode_document};
+use crate::documents::encode::{bounded_metadata, check_removed_keys, encode_binary, encode_document};
 use crate::documents::prefetch::ReadOptions;
 use crate::documents::request::{DeleteRequest, DocumentInfo, DocumentRef, PutRequest, ReadAnswer};
 use crate::documents::validation::Admitted;
@@ -442,6 +442,7 @@ impl Coordinator {
         if guard.buffer().calls.is_done(stamp)? {
             return Ok(content.labeled_metadata());
         }
+        check_removed_keys(request.remove.iter().copied())?;
         let before = if request.replace { Metadata::default() } else { before };
         let metadata = bounded_metadata(before.changed(request.remove, request.set))?;
         let content = EncodedDocument { metadata: Some(metadata), ..content };

@@ -37,7 +37,7 @@ use phoenixmldb_store::{Cf, EncodedDocument, Kv, KvError, Snapshot, keyspace, mv
 use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ContainerId, DocumentName, Labels, ShardId, Timestamp, Visibility};
+use phoenixmldb_types::{ContainerId, Departed, DocumentName, Labels, ShardId, Timestamp, Visibility};
 use phoenixmldb_xdm::{EventSink, Sequence, Tree};
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -292,6 +292,9 @@ impl ShardReader {
     ) -> Result<(Vec<(DocumentName, VersionInfo)>, bool)> {
         let reader = self.in_folder(folders.prefix);
         let view = reader.view()?;
+        if let Some(departed) = view.recently_departed(after)?.filter(|departed| departed.len() <= limit) {
+            return Ok((departed, false));
+        }
         let mut dead = reader.dead_keys(&view, KeySpace::Versions);
         let range = keyspace::name_range(reader.replica.shard, reader.container, folders.prefix, after);
         let versions = VisibleVersions::new(&*view.snapshot, range, reader.replica.read_ts, Caching::Keep);
@@ -455,6 +458,27 @@ impl<'a> View<'a> {
     pub(crate) fn is_masked(&self) -> bool {
         let may_gain_labels = self.reader.replica.read_ts == Timestamp::MAX && *self.mask.labels() != Labels::All;
         self.mask.hidden().is_some() || self.mask.checks_current() || may_gain_labels
+    }
+
+    /// The answer to a listing of [`Departed::Only`], if the recent commits have it. Every page of a listing asks for it.
+    fn recently_departed(&self, after: Option<&str>) -> Result<Option<Vec<(DocumentName, VersionInfo)>>> {
+        let ShardReader { replica, visible, folder, .. } = self.reader;
+        if visible.departed != Departed::Only {
+            return Ok(None);
+        }
+        let (snapshot, place) = (&*self.snapshot, self.reader.place());
+        let last_commit = phoenixmldb_shard::meta::timestamp(snapshot, place.0, MetaTag::LastCommit).map_err(failed)?;
+        let changed =
+            replica.guard.commits().listed(last_commit, place, (replica.read_ts, Timestamp::MAX)).map_err(failed)?;
+        let Some(changed) = changed else { return Ok(None) };
+        let mut departed = Vec::new();
+        for name in
+            changed.into_iter().filter(|name| name.as_str().starts_with(&**folder) && after < Some(name.as_str()))
+        {
+            let info = read::masked_info(snapshot, place, &name, replica.read_ts, self.mask).map_err(failed)?;
+            departed.extend(info.map(|info| (name, info)));
+        }
+        Ok(Some(departed))
     }
 
     fn tally(&self) -> Result<Tally> {

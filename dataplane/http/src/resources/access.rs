@@ -35,7 +35,7 @@ where
     let is_wrong = |(name, value): &(&String, &Value)| serde_json::from_value::<T>(json!({ *name: value })).is_err();
     let wrong = given.iter().find(is_wrong).map(|(name, _)| name.clone()).unwrap_or_default();
     serde_json::from_value(given.into())
-        .map_err(|_| Problem::invalid(format!("the member {wrong} of {WHAT} has the wrong type")))
+        .map_err(|_| Problem::invalid(format!("the member {wrong} of {WHAT} has the wrong type, or is out of range")))
 }
 
 fn respond(response: tonic::Response<impl Serialize>) -> Response {
@@ -48,6 +48,11 @@ fn created(response: tonic::Response<impl Serialize>) -> Response {
     let mut response = respond(response);
     *response.status_mut() = StatusCode::CREATED;
     response
+}
+
+fn problem(status: tonic::Status) -> Problem {
+    let problem = Problem::from(status);
+    if problem.error.get("missing").is_some() { problem.with_status(StatusCode::NOT_FOUND) } else { problem }
 }
 
 /// The user, role, key or provider in the path.
@@ -79,11 +84,11 @@ pub(crate) async fn update_user(context: Context, body: RequestBody) -> Result<R
         );
     }
     let request = SetUserRequest { name: subject(&context), password, roles: roles.unwrap_or_default() };
-    Ok(respond(context.services.set_user(request).await?))
+    Ok(respond(context.services.set_user(request).await.map_err(problem)?))
 }
 
 pub(crate) async fn delete_user(context: Context, _: RequestBody) -> Result<Response, Problem> {
-    Ok(respond(context.services.remove_user(RemoveUserRequest { name: subject(&context) }).await?))
+    Ok(respond(context.services.remove_user(RemoveUserRequest { name: subject(&context) }).await.map_err(problem)?))
 }
 
 pub(crate) async fn list_roles(context: Context, _: RequestBody) -> Result<Response, Problem> {
@@ -96,7 +101,7 @@ pub(crate) async fn put_role(context: Context, body: RequestBody) -> Result<Resp
 }
 
 pub(crate) async fn delete_role(context: Context, _: RequestBody) -> Result<Response, Problem> {
-    Ok(respond(context.services.remove_role(RemoveRoleRequest { name: subject(&context) }).await?))
+    Ok(respond(context.services.remove_role(RemoveRoleRequest { name: subject(&context) }).await.map_err(problem)?))
 }
 
 pub(crate) async fn list_keys(context: Context, _: RequestBody) -> Result<Response, Problem> {
@@ -110,7 +115,7 @@ pub(crate) async fn create_key(context: Context, body: RequestBody) -> Result<Re
 }
 
 pub(crate) async fn delete_key(context: Context, _: RequestBody) -> Result<Response, Problem> {
-    Ok(respond(context.services.remove_key(RemoveKeyRequest { id: subject(&context) }).await?))
+    Ok(respond(context.services.remove_key(RemoveKeyRequest { id: subject(&context) }).await.map_err(problem)?))
 }
 
 pub(crate) async fn list_providers(context: Context, _: RequestBody) -> Result<Response, Problem> {
@@ -124,18 +129,20 @@ pub(crate) async fn put_provider(context: Context, body: RequestBody) -> Result<
 }
 
 pub(crate) async fn delete_provider(context: Context, _: RequestBody) -> Result<Response, Problem> {
-    Ok(respond(context.services.remove_provider(RemoveProviderRequest { name: subject(&context) }).await?))
+    Ok(respond(
+        context.services.remove_provider(RemoveProviderRequest { name: subject(&context) }).await.map_err(problem)?,
+    ))
 }
 
 pub(crate) async fn map_group(context: Context, body: RequestBody) -> Result<Response, Problem> {
     let given = read(&context, body, &["provider", "group"], "roles").await?;
     let request = MapGroupRequest { provider: subject(&context), group: context.name(), ..given };
-    Ok(respond(context.services.map_group(request).await?))
+    Ok(respond(context.services.map_group(request).await.map_err(problem)?))
 }
 
 pub(crate) async fn unmap_group(context: Context, _: RequestBody) -> Result<Response, Problem> {
     let request = MapGroupRequest { provider: subject(&context), group: context.name(), roles: Vec::new() };
-    Ok(respond(context.services.map_group(request).await?))
+    Ok(respond(context.services.map_group(request).await.map_err(problem)?))
 }
 
 pub(crate) async fn check_token(context: Context, body: RequestBody) -> Result<Response, Problem> {

@@ -20,8 +20,8 @@ use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::outline::WantedNames;
 use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_types::{
-    Author, ContainerId, Digest, DocumentName, IndexKey, Label, Labels, MediaType, NodeName, ShardId, Timestamp,
-    TxnHandle, TxnId, Visibility,
+    Author, ContainerId, Departed, Digest, DocumentName, IndexKey, Label, Labels, MediaType, NodeName, ShardId,
+    Timestamp, TxnHandle, TxnId, Visibility,
 };
 use std::time::Duration;
 
@@ -210,14 +210,21 @@ values! {
         |author| author.as_ref().map_or("", Author::as_stored).to_owned(),
         |text| Author::from_stored(&text);
     Visibility = wire::Visibility:
-        |Visibility { labels, is_past, is_restricted }| {
+        |Visibility { labels, is_past, is_restricted, departed }| {
+            let cleared = if let Departed::Cleared(names) = &departed { names.to_vec().into_wire() } else { Vec::new() };
+            let only_departed = departed == Departed::Only;
             let all_labels = labels == Labels::All;
             let labels = if let Labels::Only(labels) = labels { labels.to_vec() } else { vec![Label::NONE] };
-            wire::Visibility { labels: labels.into_wire(), all_labels, is_past, is_restricted }
+            wire::Visibility { labels: labels.into_wire(), all_labels, is_past, is_restricted, cleared, only_departed }
         },
-        |wire::Visibility { labels, all_labels, is_past, is_restricted }| {
+        |wire::Visibility { labels, all_labels, is_past, is_restricted, cleared, only_departed }| {
             let labels = if all_labels { Labels::All } else { Labels::from_iter(Vec::<Label>::from_wire(labels)?) };
-            Visibility { labels, is_past, is_restricted }
+            let departed = match Vec::<DocumentName>::from_wire(cleared)? {
+                _ if only_departed => Departed::Only,
+                names if names.is_empty() => Departed::Hidden,
+                names => Departed::Cleared(names.into()),
+            };
+            Visibility { labels, is_past, is_restricted, departed }
         };
     Visibility = Option<wire::Visibility>:
         |visible| (visible != Visibility::default()).then(|| visible.into_wire()),

@@ -47,6 +47,7 @@ pub(crate) fn is_static_error(error: &CoordinatorError) -> bool {
 impl ClusterReader {
     pub(crate) async fn target(&self, container: &str, request: &ShardRequest) -> Fetched<Target> {
         let container = self.find_container(&ContainerName::parse(container)?).await?;
+        self.coordinator.clear_departed(&container, self.scope.read, self.scope.deadline).await?;
         // The request is searched only during an upgrade.
         self.coordinator
             .require(Feature::AnyWord)

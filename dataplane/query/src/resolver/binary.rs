@@ -102,6 +102,7 @@ impl ClusterReader {
 
     async fn binary_names(&self, container: &str, prefix: &str) -> Fetched<Vec<DocumentName>> {
         let container = &self.find_container(&ContainerName::parse(container)?).await?;
+        self.coordinator.clear_departed(container, self.scope.read, self.scope.deadline).await?;
         let mut shards = match self.restricted_shard(container)? {
             Some(only) => vec![only],
             None => self.coordinator.router().shards_of(container.id)?,

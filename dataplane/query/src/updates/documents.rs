@@ -5,7 +5,7 @@
 use crate::resolver::reader::ClusterReader;
 use crate::updates::addresses::Address;
 use phoenixmldb_access::Permission;
-use phoenixmldb_coordinator::documents::encode::bounded_metadata;
+use phoenixmldb_coordinator::documents::encode::{bounded_metadata, check_removed_keys};
 use phoenixmldb_types::Metadata;
 use phoenixmldb_xdm::Str;
 use phoenixmldb_xdm::error::{Result, fail, quoted};
@@ -41,6 +41,7 @@ impl MetadataChange<'_> {
             None => before,
         };
         let set = checked(self.set.iter().map(|(key, value)| (*key, *value)))?;
+        check_removed_keys(self.removed.iter().copied()).map_err(|error| reader.query_error(error))?;
         bounded_metadata(before.changed(self.removed.iter().copied(), set)).map_err(|error| reader.query_error(error))
     }
 }

@@ -65,8 +65,11 @@ impl Options {
                     Some(Item::Function(Function::Map(values))) => options.metadata = Some(metadata_of(&values)?),
                     _ => return Err(wrong("a map")),
                 },
-                Some("label") if value.is_empty() => options.label = Some(Str::default()),
-                Some("label") => options.label = Some(single_text(value)?.ok_or_else(|| wrong("a string"))?),
+                // A path that selects nothing must not publish a document.
+                Some("label") => match single_text(value)?.filter(|text| !text.is_empty()) {
+                    Some(text) => options.label = Some(if text.as_str() == "-" { Str::default() } else { text }),
+                    None => return Err(wrong("a label, or '-' for none")),
+                },
                 Some("media-type") => options.media_type = Some(single_text(value)?.ok_or_else(|| wrong("a string"))?),
                 Some("if-version") => {
                     let version = single_text(value)?.and_then(|text| text.trim().parse::<u64>().ok());
