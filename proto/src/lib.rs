@@ -17,6 +17,7 @@
 //! | [`multiplex`] | the calls that can share a stream |
 //! | [`transform`] | an XSLT transformation as a query |
 //! | [`rules`], [`violations`] | the rules of a container and schema violations, as JSON and in errors |
+//! | `providers` | identity providers in messages |
 //! | `local` | the services and the gate of a node, as its HTTP API calls them |
 //! | `byte_range` | which bytes of a binary document a request means |
 //! | `json` | 64-bit timestamps in JSON |

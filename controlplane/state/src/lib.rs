@@ -24,6 +24,7 @@
 //! | `controllers` | commands about who votes in the control group |
 //! | `balancing` | commands about evening out the nodes |
 //! | `certificates` | commands about how closed the cluster is, and whose certificates count |
+//! | `labels`, `providers` | commands about the labels of containers, and about identity providers |
 //! | `maintenance` | commands about nodes that others do without for a while |
 //! | `retention` | the command that changes the history and expiry of a container |
 //! | `rules` | the command that replaces its schemas and default namespaces |

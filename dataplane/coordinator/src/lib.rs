@@ -16,6 +16,7 @@
 //! | `feed/` | the change feed of a container |
 //! | `coordinator.rs` | the type [`Coordinator`]: what it holds, how it finds containers and asks shards |
 //! | `change.rs` | what a write changes, and on which shards |
+//! | `labels.rs` | what the labels of a caller let it read and write |
 //! | `backoff.rs` | the pauses between attempts after conflicts |
 //! | `shards/` | the way to a shard: which one, who leads, how often it is asked |
 //! | `crash_point.rs` | steps at which tests kill a node |

@@ -8,6 +8,7 @@
 //! | file | what is in it |
 //! |---|---|
 //! | [`command`], [`change`] | what the log contains |
+//! | `actor` | checks the labels of a writer |
 //! | [`entry`] | an encoded command that waits for its timestamp |
 //! | [`apply`](mod@apply) | applies one command; start here |
 //! | [`outcome`] | what a command did, or why it was refused |

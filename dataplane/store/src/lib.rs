@@ -34,6 +34,7 @@
 //! | [`columns`] | whether a container has columns, and their journal |
 //! | [`segments`] | text indexes and columns, in immutable segments |
 //! | [`tally`] | the number and size of a container's documents |
+//! | [`mask`], [`label_tallies`] | which versions a reader's labels admit; the labels of a container, and the tally of each |
 //! | [`index_state`] | which indexes a shard has completed; entries of documents that are older than an index |
 //! | [`statistics`], [`verify`] | scans that measure a container, and that check every version of a shard |
 //! | [`codec`] | bytes of keys and values |

@@ -159,7 +159,7 @@ async fn labels_and_authors_outlast_a_split_and_a_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_document_that_has_changed_its_shard_is_hidden_in_the_past_only_by_its_current_label() {
+async fn the_past_of_a_moved_document_depends_on_its_current_label() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (_node, open) = small_single(folder.path()).await;

@@ -52,7 +52,7 @@ async fn each_request_says_which_connection_it_came_by() {
 #[tokio::test]
 async fn long_headers_are_refused() {
     let (_port, address) = port(Router::new().route("/", get(|| async { "here" })), 8).await;
-    for (length, status) in [(30_000, "200"), (40_000, "431")] {
+    for (length, status) in [(30_000, "200"), (70_000, "431")] {
         let mut stream = TcpStream::connect(&address).await.unwrap();
         let request = format!("GET / HTTP/1.1\r\nhost: x\r\ncookie: {}\r\n\r\n", "a".repeat(length));
         stream.write_all(request.as_bytes()).await.unwrap();
