@@ -92,6 +92,18 @@ impl ClusterReader {
         address.key.present_container(self.coordinator.router(), &address.container)
     }
 
+    /// Putting or deleting a document needs no permission to query it. Content is read without that permission only to be written back,
+    /// because the source of a copy has been checked for it.
+    fn looking_up(&self, address: &Address, wanted: ContentWanted) -> crate::coordinator::QueryCoordinator {
+        let may_query = || self.coordinator.caller().rights.on(address.container.as_str()).has(Permission::Query);
+        let needed = if wanted != ContentWanted::Nothing && may_query() {
+            self.coordinator.call().needed
+        } else {
+            Permissions::NONE
+        };
+        self.coordinator.needing(needed)
+    }
+
     /// A document as the query's transaction sees it, on whichever shard it is.
     pub(crate) fn existing(&self, address: &Address, wanted: ContentWanted) -> Fetched<Option<Existing>> {
         let ReadScope { read, deadline, .. } = self.scope;
@@ -111,7 +123,7 @@ impl ClusterReader {
                 Ok(self
                     .runtime
                     .block_on(self.prefetcher.read(
-                        &self.coordinator,
+                        &self.looking_up(address, wanted),
                         document,
                         ReadOptions { content: wanted, ..self.read_options() },
                     ))?
@@ -127,7 +139,12 @@ impl ClusterReader {
             self.scope.writes.contains_key(&address.key)
                 || self
                     .prefetcher
-                    .request(&self.coordinator, container, address.key.name.clone(), self.read_options())
+                    .request(
+                        &self.looking_up(address, ContentWanted::Nothing),
+                        container,
+                        address.key.name.clone(),
+                        self.read_options(),
+                    )
                     .now_or_never()
                     .flatten()
                     .is_some()

@@ -147,6 +147,7 @@ async fn each_update_needs_its_permissions(open: &Client, at: &[String]) {
     let hidden = clerk.execute("dbxml:copy('keyed/b', 'm/x')").await.unwrap_err().to_string();
     let missing = clerk.execute("dbxml:copy('other/b', 'm/x')").await.unwrap_err().to_string();
     assert_eq!(hidden.replace("keyed", "other"), missing);
+    update(&clerk, "dbxml:set-metadata('f/2026/a', 'k', 1)").await;
     update(&clerk, "dbxml:copy('c/j', 'm/x'), dbxml:delete('f/2026/a')").await;
     let transfers = [Transfer::within("m", "x", "y")];
     clerk.copy_documents(&transfers, TransferOptions::default()).await.unwrap();

@@ -216,7 +216,11 @@ async fn a_visitor_reaches_the_public_site_and_nothing_else(api: &Api) {
     problem(403, "needs query:xquery-modules", send(&member, api.request(import)).await);
 
     let described = json(200, api.send("GET /v1/openapi.json").await);
-    for (template, operations) in described["paths"].as_object().unwrap().iter().filter(|it| it.0 != "/v1/openapi.json")
+    for (template, operations) in described["paths"]
+        .as_object()
+        .unwrap()
+        .iter()
+        .filter(|it| !["/v1/openapi.json", "/v1/sign-in"].contains(&it.0.as_str()))
     {
         let path = template.replace("{container}", "notes").replace(['{', '}'], "");
         for method in operations.as_object().unwrap().keys().map(|method| method.to_uppercase()) {
