@@ -16,7 +16,7 @@ pub(crate) fn check(
     let after = if let Change::Put(content) = change { Some(content.label_after(before)) } else { None };
     let label = before.cloned().into_iter().chain(after).find(|label| !actor.labels.covers(label))?;
     let refusal = Refusal::Label { container, name: name.clone(), label, exists: before.is_some() };
-    Some(refusal).filter(|_| !planted::on(Bug::WriteIgnoresLabel))
+    (!planted::on(Bug::WriteIgnoresLabel)).then_some(refusal)
 }
 
 /// The record of a deletion. `label` is that of the deleted version.

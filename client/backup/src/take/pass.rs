@@ -88,6 +88,7 @@ impl From<BackupError> for Unread {
 }
 
 /// A difference between the cluster and the archive.
+#[allow(clippy::large_enum_variant)] // nearly all are the large one
 enum Change {
     New(DocumentInfo),
     Gone(DocumentName),
