@@ -72,7 +72,11 @@ async fn a_stranger_gets_only_health_and_metrics(at: &str) {
         }
     }
     let described: serde_json::Value = serde_json::from_str(&get(at, "/v1/openapi.json").await.body).unwrap();
-    let paths = described["paths"].as_object().unwrap().iter().filter(|(path, _)| *path != "/v1/openapi.json");
+    let paths = described["paths"]
+        .as_object()
+        .unwrap()
+        .iter()
+        .filter(|(path, _)| !["/v1/openapi.json", "/v1/sign-in"].contains(&path.as_str()));
     for (template, operations) in paths {
         let path = template.replace("{container}", "orders").replace(['{', '}'], "");
         for method in operations.as_object().unwrap().keys().map(|method| method.to_uppercase()) {

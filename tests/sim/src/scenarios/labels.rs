@@ -84,7 +84,8 @@ pub(super) async fn a_cache_keeps_callers_apart(world: Arc<World>) {
 pub(super) async fn a_join_reads_with_the_labels_of_its_caller(world: Arc<World>) {
     let admin = administrator(&world).await;
     for number in 0..4 * DOCUMENTS {
-        let content = format!("<a t='{}'/>", number % DOCUMENTS);
+        // The shards of the larger container fetch the smaller one.
+        let content = format!("<a t='{}'>{}</a>", number % DOCUMENTS, "x".repeat(200));
         admin.put_document(put("outer", &number.to_string(), &content, true), LIMIT).await.unwrap();
     }
     let query =
