@@ -205,15 +205,40 @@ groups:
           summary: '{{ $labels.instance }} is short of memory'
           description: 'The node holds back new work, and may cancel its largest requests. Run `phoenixmldb-cluster queries --top --sort=memory` to find them, or give the node more memory.'
 
-      # 26 hours allows for a nightly backup of varying duration.
+      # 26 hours allows for a nightly backup of varying duration. Backups are taken on the primary, not on its standby.
       - alert: PhoenixmlDbBackupOld
-        expr: min by (cluster) (phoenixmldb_time_without_backup_seconds) > 93600
+        expr: >-
+          min by (cluster) (phoenixmldb_time_without_backup_seconds) > 93600
+          unless on (cluster) phoenixmldb_standby_state{role="standby"} == 1
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: 'no backup has been taken for {{ $value | humanizeDuration }}'
           description: 'The nightly backup is missing. Check the log of the backup job, and see `phoenixmldb-cluster backup --help`.'
+
+      # 90 seconds matches `status`: a new control leader of the primary can report a lag of a minute until the standby
+      # calls. Two minutes cover a restart or a burst of writes. Both clusters report the lag, because either may be lost.
+      - alert: PhoenixmlDbStandbyBehind
+        expr: >-
+          max by (cluster) (phoenixmldb_standby_lag_seconds) > 90
+          unless on (cluster) phoenixmldb_standby_state{state=~"stopped|deposed|diverged"} == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'the standby is {{ $value | humanizeDuration }} behind'
+          description: 'A promotion would lose the writes of that period. Run `phoenixmldb-cluster standby status` on the standby for the reason, and check both clusters and the link between them.'
+
+      # These states last until an operator acts. 5 minutes allows for a failback that is under way.
+      - alert: PhoenixmlDbStandbyStopped
+        expr: max by (cluster, state) (phoenixmldb_standby_state{state=~"stopped|deposed|diverged"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'replication to the standby has ended: {{ $labels.state }}'
+          description: 'New writes exist at one site only. Run `phoenixmldb-cluster standby status`, which names the command that resumes replication.'
 
       # Shards keep versions for 20 minutes anyway. 6 hours is the limit of the packaged backup jobs.
       - alert: PhoenixmlDbSnapshotPinned

@@ -65,3 +65,34 @@ tests:
       - expr: count by (instance) (ALERTS{alertname="PhoenixmlDbOverloaded", alertstate="firing"})
         eval_time: 7m
         exp_samples: [{labels: '{instance="busy"}', value: 1}]
+
+  - name: a standby may lag briefly, and one that has stopped is a single alert
+    interval: 1m
+    input_series:
+      - {series: 'phoenixmldb_standby_lag_seconds{cluster="burst", role="standby"}', values: 1 100 100 1+0x10}
+      - {series: 'phoenixmldb_standby_state{cluster="burst", role="standby", state="following"}', values: 1+0x10}
+      - {series: 'phoenixmldb_standby_lag_seconds{cluster="cut-off", role="standby"}', values: 40+60x10}
+      - {series: 'phoenixmldb_standby_state{cluster="cut-off", role="standby", state="following"}', values: 1+0x10}
+      - {series: 'phoenixmldb_standby_lag_seconds{cluster="stopped", role="primary"}', values: 90000+60x10}
+      - {series: 'phoenixmldb_standby_state{cluster="stopped", role="primary", state="stopped"}', values: 1+0x10}
+    promql_expr_test:
+      - expr: &standby count by (alertname, cluster) (ALERTS{alertname=~"PhoenixmlDbStandby.*", alertstate="firing"})
+        eval_time: 2m
+        exp_samples: []
+      - expr: *standby
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="PhoenixmlDbStandbyBehind", cluster="cut-off"}', value: 1}
+          - {labels: '{alertname="PhoenixmlDbStandbyStopped", cluster="stopped"}', value: 1}
+
+  - name: a standby needs no backups of its own
+    interval: 1m
+    input_series:
+      - {series: 'phoenixmldb_time_without_backup_seconds{cluster="east"}', values: 100000+60x10}
+      - {series: 'phoenixmldb_standby_state{cluster="east", role="primary", state="following"}', values: 1+0x10}
+      - {series: 'phoenixmldb_time_without_backup_seconds{cluster="west"}', values: 100000+60x10}
+      - {series: 'phoenixmldb_standby_state{cluster="west", role="standby", state="following"}', values: 1+0x10}
+    promql_expr_test:
+      - expr: count by (cluster) (ALERTS{alertname="PhoenixmlDbBackupOld", alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{cluster="east"}', value: 1}]
