@@ -75,6 +75,15 @@ def single_node() -> Iterator[Cluster]:
 
 
 @pytest.fixture
+def sites() -> Iterator[tuple[Cluster, Cluster]]:
+    """The primary `east` and its standby `west`, with one node each."""
+    east, west = (Cluster(nodes=1, shards=2, server_arguments=["--cluster-id", name]) for name in ("east", "west"))
+    with east, west:
+        west.cli("standby", "follow", east.endpoints, "--primary-ca", str(east.directory / "node1/tls/ca.crt"))
+        yield east, west
+
+
+@pytest.fixture
 def xml_files(tmp_path: Path) -> list[Path]:
     return sources.copy_files(tmp_path)
 

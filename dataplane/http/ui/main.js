@@ -129,7 +129,8 @@ function showHealth() {
   const state = error || !cluster
     ? badge(error?.code === "UNREACHABLE" ? "unreachable" : "unknown", "bad")
     : badge(cluster.health, toneOf(cluster.health));
-  patch(health, h("span", "wide-only", cluster?.clusterId), state);
+  const isStandby = cluster?.standby?.role === "standby";
+  patch(health, h("span", "wide-only", cluster?.clusterId), isStandby && badge("read-only standby", "info"), state);
 }
 
 function signOut() {

@@ -39,6 +39,7 @@ PROBLEMS = {
     "REFUSED": (409, "never"),
     "SHARD_UNAVAILABLE": (503, "after"),
     "SHUTTING_DOWN": (503, "elsewhere"),
+    "STANDBY": (503, "never"),
     "TOO_LARGE": (413, "never"),
     "TXN_ABORTED": (409, "transaction"),
     "TXN_CONFLICT": (409, "transaction"),
@@ -182,6 +183,8 @@ class ScriptedNodes:
         self.release = threading.Event()
         """Lets held answers go."""
         self.incarnations = ["ours"] * 3
+        self.sites: dict[int, dict[str, object]] = {}
+        """The member `site` of a node's topology. A standby refuses all requests but stale reads."""
         self.requires_login = False
         self.keeps_connections = True
         self.frozen: set[int] = set()
@@ -229,6 +232,9 @@ class ScriptedNodes:
             return "WRONG_CLUSTER"
         if self.requires_login and "authorization" not in headers:
             return "UNAUTHENTICATED"
+        is_standby = self.sites.get(received.node, {}).get("standby")
+        if is_standby and received.route != "topology" and option(received.request, "consistency") != "stale":
+            return "STANDBY changing=false"
         with self._lock:
             if received.route != "topology":
                 self.received.append(received)
@@ -295,7 +301,7 @@ class ScriptedNodes:
         ]
         cluster = {"clusterId": "c", "incarnation": self.incarnations[node], "epoch": 1, "formed": True}
         placement = {"originalNames": self.original_names, "compactContainers": self.compact_containers}
-        return {**cluster, "nodes": nodes, "shards": shards, **placement}
+        return {**cluster, "nodes": nodes, "shards": shards, "site": self.sites.get(node), **placement}
 
     def _problem(self, node: int, code: str, details: Sequence[str]) -> dict[str, Any]:
         status, retry = PROBLEMS[code]

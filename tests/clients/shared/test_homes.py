@@ -161,11 +161,11 @@ def test_a_leader_that_turns_a_request_away_is_forgotten(
     assert callees(driver, nodes, op) == ANY_NODE
 
 
-def test_a_home_makes_a_client_without_discovery_ask_for_the_leaders(driver: Driver, nodes: ScriptedNodes) -> None:
+def test_a_client_without_discovery_routes_among_its_seeds(driver: Driver, nodes: ScriptedNodes) -> None:
     driver.call("connect", connection=f"Host={','.join(nodes.addresses)}", discovery=False)
     nodes.seen.clear()
     assert callees(driver, nodes, "query") == ANY_NODE
-    assert "topology" not in [seen.route for seen in nodes.seen]
+    assert [seen.route for seen in nodes.seen].count("topology") == 1
     nodes.home = HIGH
     wait_until(lambda: callees(driver, nodes, "query") == {2}, "queries at the leader", timeout_s=30)
 

@@ -3,7 +3,7 @@ using System.Text.Json;
 
 namespace PhoenixmlDb.Cluster;
 
-// Finds the other nodes and the leaders, and verifies that addresses lead to the client's cluster.
+// Finds the other nodes, the leaders and the primary, and verifies that addresses lead to the client's cluster.
 internal sealed partial class Transport
 {
     private const string ClusterHeader = "Phoenixml-Cluster";
@@ -13,6 +13,9 @@ internal sealed partial class Transport
 
     /// <summary>Verifying an address must leave time to try another node.</summary>
     private static readonly TimeSpan VerificationTimeout = TimeSpan.FromSeconds(5);
+
+    /// <summary>For a seed to report its role: a connection, a login and a round trip to a distant site.</summary>
+    private static readonly TimeSpan SiteTimeout = TimeSpan.FromSeconds(2);
 
     private static readonly Request HealthRequest = new(HttpMethod.Get, "/health");
     private static readonly Request TopologyRequest = new(HttpMethod.Get, "/v1/topology");
@@ -96,6 +99,7 @@ internal sealed partial class Transport
                 }
 
                 Pool.Discovered(topology.Leaders);
+                Pool.LearnSite(node, topology.Incarnation, topology.Site);
             }
         }
         catch (Exception error) when (IsLost(error) || error is PhoenixmlDbException or ObjectDisposedException)
@@ -104,7 +108,63 @@ internal sealed partial class Transport
         }
     }
 
-    private sealed record Topology(string? Incarnation, IReadOnlyList<string> DataNodes, Leaders Leaders)
+    /// <summary>
+    /// Looks for the primary after a refusal by a standby or another cluster. Returns whether it has changed.
+    /// </summary>
+    private async Task<bool> FindsPrimaryAsync(
+        Choice choice, Failure failure, AuthenticationHeaderValue? authorization, CancellationToken deadline)
+    {
+        if (!failure.IsForeign && failure.Problem?.Code != "STANDBY")
+        {
+            return false;
+        }
+
+        if (failure.IsForeign && Pool.Seeds.Contains(choice.Node))
+        {
+            await ExamineAsync(choice.Node, authorization, deadline).ConfigureAwait(false);
+        }
+        else if (!failure.IsForeign && Pool.MaySearch)
+        {
+            string? own = Pool.Incarnation;
+            // The others are judged by the current role of this one.
+            await ExamineAsync(choice.Node, authorization, deadline).ConfigureAwait(false);
+            IEnumerable<Node> seeds = Pool.Seeds.Where(seed => seed != choice.Node);
+            await Task.WhenAll(seeds.Select(seed => ExamineAsync(seed, authorization, deadline))).ConfigureAwait(false);
+            if (Pool.Incarnation == own)
+            {
+                Pool.SearchFailed();
+            }
+        }
+
+        return Pool.Seeds.Count > 1 && Pool.Incarnation != choice.Incarnation;
+    }
+
+    /// <summary>Asks a node for the role of its cluster, whichever that is. Returns whether it has answered.</summary>
+    private async Task<bool> ExamineAsync(
+        Node node, AuthenticationHeaderValue? authorization, CancellationToken deadline)
+    {
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(deadline);
+        limit.CancelAfter(SiteTimeout);
+        try
+        {
+            Request request = TopologyRequest with { Authorization = authorization };
+            (Topology? topology, _) = await AttemptAsync(
+                node, request, ReadTopologyAsync, slot: null, SiteTimeout, limit.Token).ConfigureAwait(false);
+            if (topology is { Incarnation: { } incarnation })
+            {
+                Pool.LearnSite(node, incarnation, topology.Site);
+                return true;
+            }
+        }
+        catch (PhoenixmlDbException)
+        {
+            // The connection to this seed must not carry credentials.
+        }
+
+        return false;
+    }
+
+    private sealed record Topology(string? Incarnation, IReadOnlyList<string> DataNodes, Leaders Leaders, Site Site)
     {
         public static Topology From(JsonElement json) => new(
             Transport.Incarnation(json.Text("incarnation")),
@@ -113,6 +173,7 @@ internal sealed partial class Transport
                     .Where(member => member.GetProperty("data").GetBoolean())
                     .Select(member => member.Text("clientAddress")),
             ],
-            Leaders.From(json));
+            Leaders.From(json),
+            Site.From(json));
     }
 }

@@ -113,6 +113,9 @@ internal sealed partial class Transport : IDisposable
             _ => null,
         };
         Node? preferred = request.Preferred ?? routed;
+        // The cluster of the first attempt that may have been applied.
+        string? origin = null;
+        ulong promotedMs = 0;
         while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();
@@ -138,6 +141,18 @@ internal sealed partial class Transport : IDisposable
                 await CheckAsync(choice, state.Suspects(node), healthTimeout, deadline.Token).ConfigureAwait(false);
             if (failure is null)
             {
+                bool hasMoved = origin is not null && origin != incarnation;
+                if (!state.IsInDoubt)
+                {
+                    (origin, promotedMs) = (incarnation, Pool.SiteOf(incarnation).PromotedMs);
+                }
+                else if ((hasMoved && !await ExamineAsync(node, authorization, deadline.Token).ConfigureAwait(false))
+                    || Pool.SiteOf(incarnation).PromotedMs != promotedMs)
+                {
+                    // A promoted cluster may have a write without the record that prevents its repetition.
+                    throw RetryState.UnknownOutcome("another cluster has taken over since it was sent", null);
+                }
+
                 Request attempt = (request with { Authorization = authorization })
                     .WithHeader(ClusterHeader, incarnation)
                     .WithHeader("Phoenixml-Write-Id", ticket is null ? null : ticket.WriteId() + idSuffix);
@@ -176,6 +191,8 @@ internal sealed partial class Transport : IDisposable
                 Pool.ForgetLeader(node);
             }
 
+            isMisrouted |= await FindsPrimaryAsync(choice, failure, authorization, deadline.Token)
+                .ConfigureAwait(false);
             TimeSpan elapsed = deadline.IsCancellationRequested ? timeout : Stopwatch.GetElapsedTime(begun);
             Alternatives others = Pool.AlternativesTo(node, state.WasTried);
             if (state.Next(failure, preferred is not null, isMisrouted, others, elapsed) is not { } delay

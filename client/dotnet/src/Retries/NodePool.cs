@@ -36,12 +36,17 @@ internal sealed class NodePool
     private const int LeaderRefreshRequests = 100;
     private static readonly TimeSpan LeaderRefresh = TimeSpan.FromSeconds(2);
 
+    /// <summary>Follows a failed search for the primary, so that a client does not flood a standby.</summary>
+    private static readonly TimeSpan SearchPause = TimeSpan.FromMilliseconds(100);
+
     private readonly List<Entry> _entries = [];
+    private readonly Dictionary<string, Site> _sitesByIncarnation = [];
     private readonly Node[] _seeds;
     private readonly ClusterClientOptions _options;
     private readonly TimeProvider _time;
     private readonly Random _random;
     private readonly bool _discovers;
+    private readonly bool _needsTopology;
     private readonly bool _carriesCredentials;
     private volatile string? _incarnation;
     private volatile Homes _homes = new();
@@ -49,10 +54,10 @@ internal sealed class NodePool
     private long _discoveryClaimedAt;
     private TimeSpan _discoveryDelay;
     private long _picks;
-    private bool _needsTopology;
     private Leaders _leaders = Leaders.None;
     private long _leadersLearnedAt;
     private long _routedRequests;
+    private long _searchedAt;
 
     public NodePool(ClusterClientOptions options, bool carriesCredentials, TimeProvider time, Random random)
     {
@@ -61,8 +66,9 @@ internal sealed class NodePool
         _time = time;
         _random = random;
         _discovers = options.Discovery ?? !options.Nodes.Any(node => node is not null && Node.IsUrl(node));
-        _needsTopology = _discovers;
         _seeds = [.. options.Nodes.Select(node => Node.Parse(node, options.IsEncrypted)).Distinct()];
+        // Among several seeds, only the lineage in the topology identifies those of a standby.
+        _needsTopology = _discovers || _seeds.Length > 1;
         StartOver(null);
     }
 
@@ -70,6 +76,10 @@ internal sealed class NodePool
     public string? Incarnation => _incarnation;
 
     public Homes Homes => _homes;
+
+    public IReadOnlyList<Node> Seeds => _seeds;
+
+    public bool MaySearch => _seeds.Length > 1 && _time.GetElapsedTime(Volatile.Read(ref _searchedAt)) >= SearchPause;
 
     public IReadOnlyList<string> Addresses
     {
@@ -196,7 +206,8 @@ internal sealed class NodePool
 
     /// <summary>
     /// Records the cluster that a node has named as its own, and returns whether that is now the client's. The first
-    /// one named becomes the client's. Another one replaces it only when all seeds have left it.
+    /// one named becomes the client's. Another one replaces it only when all seeds have left it, and not if it is the
+    /// standby.
     /// </summary>
     public bool Identified(Node node, string? incarnation)
     {
@@ -211,6 +222,7 @@ internal sealed class NodePool
             entry.IsTrusted = incarnation == _incarnation;
             if (entry.IsTrusted)
             {
+                entry.IsOtherSite = false;
                 return true;
             }
 
@@ -221,13 +233,51 @@ internal sealed class NodePool
             }
 
             entry.FailedAt = _time.GetTimestamp();
-            if (_entries.Exists(other => other is { IsSeed: true, IsTrusted: true }))
+            if (IsOtherSite(incarnation) || _entries.Exists(other => other is { IsSeed: true, IsTrusted: true }))
             {
                 return false;
             }
 
             StartOver(incarnation);
             return true;
+        }
+    }
+
+    public void SearchFailed() => Volatile.Write(ref _searchedAt, _time.GetTimestamp());
+
+    public Site SiteOf(string? incarnation)
+    {
+        lock (_entries)
+        {
+            return _sitesByIncarnation.GetValueOrDefault(incarnation ?? "") ?? new Site(incarnation);
+        }
+    }
+
+    /// <summary>
+    /// Records the role that a node has reported, and turns to its cluster if it is a seed of the new primary.
+    /// </summary>
+    public void LearnSite(Node node, string incarnation, Site site)
+    {
+        lock (_entries)
+        {
+            _sitesByIncarnation[incarnation] = site;
+            if (Find(node) is not { IsSeed: true } entry || !IsOtherSite(incarnation))
+            {
+                return;
+            }
+
+            if (!site.IsPrimaryFor(SiteOf(_incarnation)))
+            {
+                entry.IsOtherSite = true;
+                return;
+            }
+
+            StartOver(incarnation);
+            // The other seeds may lead to a site that is lost.
+            foreach (Entry other in _entries.Where(other => other.Node != node))
+            {
+                (other.IsTrusted, other.FailedAt) = (false, _time.GetTimestamp());
+            }
         }
     }
 
@@ -254,9 +304,18 @@ internal sealed class NodePool
                 // Another server may take over the address of a node that has stopped.
                 entry.IsTrusted &= entry.IsSeed;
                 _isOutdated = true;
+                if (entry.IsTrusted)
+                {
+                    // The standby may have been promoted.
+                    _entries.ForEach(other => other.IsOtherSite = false);
+                }
             }
         }
     }
+
+    /// <summary>A single seed defines the cluster, whatever its role.</summary>
+    private bool IsOtherSite(string? incarnation) =>
+        _seeds.Length > 1 && incarnation != _incarnation && SiteOf(incarnation).Lineage == SiteOf(_incarnation).Lineage;
 
     private Node? RouteTo(string? leader)
     {
@@ -265,7 +324,6 @@ internal sealed class NodePool
             return null;
         }
 
-        _needsTopology = true;
         _routedRequests++;
         _isOutdated |= _routedRequests >= LeaderRefreshRequests
             && _time.GetElapsedTime(_leadersLearnedAt) >= LeaderRefresh;
@@ -293,7 +351,7 @@ internal sealed class NodePool
 
     private bool IsHealthy(Entry entry) =>
         entry.FailedAt is not { } failedAt
-        || _time.GetElapsedTime(failedAt) >= Rest * (entry.HasAnswered ? 1 : 1 << (entry.Failures - 1));
+        || _time.GetElapsedTime(failedAt) >= Rest * (1 << entry.RestDoublings);
 
     private sealed class Entry(Node node, bool isSeed)
     {
@@ -309,5 +367,10 @@ internal sealed class NodePool
 
         /// <summary>The address is taken to belong to the client's cluster. Any other must be verified.</summary>
         public bool IsTrusted { get; set; } = isSeed;
+
+        /// <summary>The seed leads to the standby of the client's cluster, or to a former primary.</summary>
+        public bool IsOtherSite { get; set; }
+
+        public int RestDoublings => IsOtherSite ? RestDoublingsMax : HasAnswered ? 0 : Failures - 1;
     }
 }

@@ -30,11 +30,14 @@ internal sealed record Problem(string Code, string Detail, string? Help = null)
 
     public string? LeaderAddress => Metadata.GetValueOrDefault("leader_address");
 
-    public bool IsRetryable => Retry is "after" or "elsewhere";
+    public bool IsRetryable => Retry is "after" or "elsewhere" || IsRoleChanging;
 
-    /// <summary>An election, a restart or a busy cluster, which ends by itself. A lost quorum does not.</summary>
+    public bool IsRoleChanging => Code == "STANDBY" && Metadata.GetValueOrDefault("changing") == "true";
+
+    /// <summary>An election, a restart, a switchover or load, which ends by itself. A lost quorum does not.</summary>
     public bool IsTransient =>
         Code is "SHARD_UNAVAILABLE" or "CLOCK_UNAVAILABLE" or "OVERLOADED" or "SHUTTING_DOWN" or "FORMING"
+        || IsRoleChanging
         || (Code == "NO_QUORUM" && CountNames("answering") > CountNames("silent"));
 
     /// <summary>Describes the cluster, and therefore says more than a later failure to reach one node.</summary>

@@ -93,6 +93,9 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
     /// <summary>How many attempts were abandoned because their node was silent.</summary>
     public int Silences { get; private set; }
 
+    /// <summary>Whether the call is a write that an earlier attempt may have applied.</summary>
+    public bool IsInDoubt => _isOpen;
+
     public bool WasTried(Node node) => _reasons.ContainsKey(node);
 
     /// <summary>Whether the client found the node silent after the cluster had reported silent ones.</summary>
@@ -130,10 +133,17 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
             _skipped.Remove(failure.Node);
         }
 
+        if (MayFallBack && StaleNode is null && !isMisrouted && problem is { Code: "STANDBY", IsRoleChanging: false })
+        {
+            StaleNode = failure.Node;
+            return TimeSpan.Zero;
+        }
+
         // Any node forwards a transaction's requests, so NOT_LEADER means that its coordinator is gone.
         bool endsTransaction = isInTransaction && problem?.Code == "NOT_LEADER";
         bool mayRepeat = !_isOpen || effect != Effect.Update;
-        if (_isExpired || endsTransaction || !mayRepeat || (problem is not null && !MaySucceedAfter(problem)))
+        bool isFinal = problem is not null && !isMisrouted && !MaySucceedAfter(problem);
+        if (_isExpired || endsTransaction || !mayRepeat || isFinal)
         {
             return null;
         }
@@ -210,7 +220,7 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
             : PhoenixmlDbException.From(new Problem("UNAUTHENTICATED", detail, "see the inner exception"), cause);
     }
 
-    private static PhoenixmlDbException UnknownOutcome(string reason, Exception? cause) => PhoenixmlDbException.From(
+    public static PhoenixmlDbException UnknownOutcome(string reason, Exception? cause) => PhoenixmlDbException.From(
         new Problem(
             "OUTCOME_UNKNOWN",
             $"the outcome of the request is unknown: {reason}",

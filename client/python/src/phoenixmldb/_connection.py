@@ -18,8 +18,18 @@ from ._http import Exchange, Request, Response, Transport, json_object
 from ._leaders import Leaders
 from ._nodes import Choice, Nodes
 from ._options import Address, Settings
-from ._retry import Attempt, CallRetries, ConnectionFailure, Effect, ForeignNode, NodeSkipped, is_turned_away
+from ._retry import (
+    Attempt,
+    CallRetries,
+    ConnectionFailure,
+    Effect,
+    ForeignNode,
+    NodeSkipped,
+    is_turned_away,
+    unknown_outcome,
+)
 from ._session import Session
+from ._site import Site
 from .errors import PhoenixmlError, from_problem
 
 T = TypeVar("T")
@@ -134,6 +144,8 @@ class Connection:
                 preferred = leader = state.nodes.route(request.document if home is None else int(home), now)
         # The home selects the shard that records the write ID. Attempts with different ones could all commit.
         id_suffix = f".{home}" if home is not None and request.effect is Effect.AUTOCOMMIT else ""
+        # The cluster of the first attempt that may have been applied.
+        origin, promoted_ms = "", 0
 
         with (session or state.session).write() if is_numbered else contextlib.nullcontext() as write_id:
             while True:
@@ -148,6 +160,13 @@ class Connection:
                 try:
                     is_suspect = retries.suspects(str(node))
                     incarnation = await self._check(choice, is_suspect, deadline, connect_timeout_s)
+                    if not retries.is_in_doubt:
+                        origin, promoted_ms = incarnation, state.nodes.site(incarnation).promoted_ms
+                    elif (
+                        origin not in ("", incarnation) and not await self._examine(node, own_headers, deadline)
+                    ) or state.nodes.site(incarnation).promoted_ms != promoted_ms:
+                        # A promoted cluster may have a write without the record that keeps it from being applied again.
+                        break
                     headers = _addressed(own_headers, incarnation)
                     if write_id:
                         headers["Phoenixml-Write-Id"] = write_id() + id_suffix
@@ -170,6 +189,7 @@ class Connection:
                 if is_misrouted := node == leader and is_turned_away(cause):
                     state.nodes.forget_leader(node)
                 leader = None
+                is_misrouted |= await self._finds_primary(choice, cause, own_headers, deadline)
                 attempt = Attempt(
                     str(node),
                     cause,
@@ -186,6 +206,7 @@ class Connection:
                     request = request.with_parameters(consistency="stale")
                     homes = None
                     preferred = next((it for it in state.nodes.addresses() if str(it) == retries.stale_node), None)
+        raise unknown_outcome("another cluster has taken over since it was sent")
 
     async def try_once(self, node: Address, request: Request) -> None:
         """Makes one short attempt whose failure does not matter."""
@@ -293,6 +314,38 @@ class Connection:
                 for member in members:
                     self._admit(member)
                 nodes.discovered(Leaders.parse(topology), time.monotonic())
+                nodes.learn_site(node, incarnation, Site.parse(topology), time.monotonic())
+
+    async def _finds_primary(
+        self, choice: Choice, cause: PhoenixmlError | ConnectionFailure, own_headers: dict[str, str], deadline: float
+    ) -> bool:
+        """Looks for the primary after a refusal by a standby or another cluster. Returns whether it has changed."""
+        nodes, seeds = self._state.nodes, self.settings.addresses
+        if isinstance(cause, ForeignNode):
+            if choice.node in seeds:
+                await self._examine(choice.node, own_headers, deadline)
+        elif not isinstance(cause, PhoenixmlError) or cause.code != "STANDBY":
+            return False
+        elif len(seeds) > 1 and time.monotonic() >= nodes.search_at:
+            own = nodes.incarnation
+            # The others are judged by the current role of this one.
+            await self._examine(choice.node, own_headers, deadline)
+            others = [seed for seed in seeds if seed != choice.node]
+            for job in [self.transport.start(self._examine(seed, own_headers, deadline)) for seed in others]:
+                await job.result()
+            if nodes.incarnation == own:
+                nodes.search_at = time.monotonic() + limits.SEARCH_PAUSE_S
+        return len(seeds) > 1 and nodes.incarnation != choice.incarnation
+
+    async def _examine(self, node: Address, own_headers: dict[str, str], deadline: float) -> bool:
+        """Asks a node for the role of its cluster, whichever that is. Returns whether it has answered."""
+        deadline = min(deadline, time.monotonic() + limits.SITE_TIMEOUT_S)
+        with contextlib.suppress(ConnectionFailure, PhoenixmlError):
+            topology = await self._fetch(node, _TOPOLOGY, own_headers.copy(), deadline)
+            if incarnation := _incarnation(topology.get("incarnation")):
+                self._state.nodes.learn_site(node, incarnation, Site.parse(topology), time.monotonic())
+                return True
+        return False
 
     def _admit(self, advertised: str) -> Address | None:
         """Returns an address that a node has named, and adds it to the pool, if the client may call it."""

@@ -36,6 +36,12 @@ HOMES_MAX = 1024
 # Verifying an address may queue behind other requests, but must leave time to try another node.
 VERIFICATION_TIMEOUT_S = 5.0
 
+# A seed's time to report the role of its cluster: a connection, a login and a round trip to a distant site.
+SITE_TIMEOUT_S = 2.0
+
+# The pause after a failed search for the primary, so that a client that reaches only a standby does not flood it.
+SEARCH_PAUSE_S = 0.1
+
 # Far above the topology of any cluster. An address that is being verified may lead to any server.
 TOPOLOGY_BYTES_MAX = 16 << 20
 
@@ -49,6 +55,7 @@ REQUESTS_PER_NODE_MAX = 32
 CONNECTS_PER_NODE_MAX = 4
 
 # An unreachable node is skipped for this long. For a discovered node that has never answered, it doubles up to 48 s.
+# A seed that leads to the standby is skipped for that maximum.
 REST_S = 1.5
 REST_DOUBLINGS_MAX = 5
 

@@ -11,6 +11,7 @@ from . import _limits as limits
 from ._homes import Homes
 from ._leaders import Leaders
 from ._options import Address
+from ._site import Site
 
 
 @dataclass
@@ -21,6 +22,8 @@ class _Health:
     """The node was configured or has answered. A discovered address may not be reachable from here."""
     is_trusted: bool
     """The address is taken to belong to the client's cluster. Any other must be verified before it gets a request."""
+    is_other_site: bool = False
+    """The seed leads to the standby of the client's cluster, or to a former primary."""
     failures: int = 0
     failed_at: float = -math.inf
 
@@ -28,6 +31,8 @@ class _Health:
         if self.failed_at == -math.inf:
             return False
         doublings = 0 if self.is_confirmed else min(max(self.failures - 1, 0), limits.REST_DOUBLINGS_MAX)
+        if self.is_other_site:
+            doublings = limits.REST_DOUBLINGS_MAX
         return now - self.failed_at < limits.REST_S * (1 << doublings)
 
 
@@ -41,7 +46,12 @@ class Choice(NamedTuple):
 class Nodes:
     def __init__(self, seeds: Iterable[Address], discovers: bool) -> None:
         self._seeds = tuple(seeds)
-        self._needs_topology = discovers
+        # Among several seeds, only the lineage in the topology identifies those of a standby.
+        self._needs_topology = discovers or len(self._seeds) > 1
+        self._sites: dict[str, Site] = {}
+        """By incarnation."""
+        self.search_at = -math.inf
+        """The earliest time for the next search for the primary."""
         # Short-lived processes would otherwise all call the first node.
         self._turn = random.SystemRandom().randrange(len(self._seeds))
         self._lock = threading.Lock()
@@ -96,7 +106,6 @@ class Nodes:
         with self._lock:
             if len(self._nodes) == 1:
                 return None
-            self._needs_topology = True
             self._routed_requests += 1
             if self._routed_requests >= limits.LEADER_REFRESH_REQUESTS:
                 self._is_outdated |= now - self._leaders_learned_at >= limits.LEADER_REFRESH_S
@@ -113,7 +122,8 @@ class Nodes:
     def identified(self, address: Address, incarnation: str, now: float) -> bool:
         """Records the cluster that a node has named as its own, and returns whether that is now the client's.
 
-        The first one named becomes the client's. Another one replaces it only when all seeds have left it.
+        The first one named becomes the client's. Another one replaces it only when all seeds have left it, and
+        not if it is the standby.
         """
         with self._lock:
             if (health := self._nodes.get(address)) is None:
@@ -121,15 +131,39 @@ class Nodes:
             self.incarnation = self.incarnation or incarnation
             health.is_trusted = incarnation == self.incarnation
             if health.is_trusted:
+                health.is_other_site = False
                 return True
             if address not in self._seeds:
                 del self._nodes[address]
                 return False
             health.failed_at = now
-            if any(self._nodes[seed].is_trusted for seed in self._seeds):
+            if self._is_other_site(incarnation) or any(self._nodes[seed].is_trusted for seed in self._seeds):
                 return False
             self._start_over(incarnation)
             return True
+
+    def site(self, incarnation: str) -> Site:
+        return self._sites.get(incarnation) or Site(incarnation)
+
+    def _is_other_site(self, incarnation: str) -> bool:
+        """A single seed defines the cluster, whatever its role."""
+        is_related = self.site(incarnation).lineage == self.site(self.incarnation).lineage
+        return is_related and incarnation != self.incarnation and len(self._seeds) > 1
+
+    def learn_site(self, address: Address, incarnation: str, site: Site, now: float) -> None:
+        """Records the role that a node has reported, and turns to its cluster if it is a seed of the new primary."""
+        with self._lock:
+            self._sites[incarnation] = site
+            if address not in self._seeds or not self._is_other_site(incarnation):
+                return
+            if not site.is_primary_for(self.site(self.incarnation)):
+                self._nodes[address].is_other_site = True
+                return
+            self._start_over(incarnation)
+            # The other seeds may lead to a site that is lost.
+            for seed, health in self._nodes.items():
+                if seed != address:
+                    health.is_trusted, health.failed_at = False, now
 
     def answered(self, address: Address) -> None:
         with self._lock:
@@ -146,6 +180,10 @@ class Nodes:
                 # Another server may take over the address of a node that has stopped.
                 health.is_trusted &= address in self._seeds
                 self._is_outdated = True
+                if health.is_trusted:
+                    # The standby may have been promoted.
+                    for other in self._nodes.values():
+                        other.is_other_site = False
 
     def claim_discovery(self, now: float) -> bool:
         """Returns True at the start, after a node has failed and when the leaders are old, until `discovered`."""

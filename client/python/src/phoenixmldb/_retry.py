@@ -136,11 +136,13 @@ def overload_delay(error: PhoenixmlError) -> float:
 
 
 def _is_transient(error: PhoenixmlError) -> bool:
-    """Whether the cause is an election, a restart or a busy cluster. With a lost quorum, most nodes are silent."""
+    """Whether the cause is an election, a restart, a switchover or load. With a lost quorum, most nodes are silent."""
 
     def count(key: str) -> int:
         return sum(map(bool, error.metadata.get(key, "").split(",")))
 
+    if error.code == "STANDBY":
+        return is_retryable(error)
     return error.code in _TRANSIENT or (error.code == "NO_QUORUM" and count("answering") > count("silent"))
 
 
@@ -183,7 +185,7 @@ class Attempt:
     can_resend: bool = True
     """False once a stream that cannot be rewound has been read."""
     is_misrouted: bool = False
-    """The node was chosen as the leader of the request's data, and has turned the request away."""
+    """The node has turned the request away: it is not the expected leader, or another cluster is now the primary."""
     has_untried_node: bool = False
     """Another node, which has not failed recently, has not been tried in this call."""
     is_only_node: bool = False
@@ -232,6 +234,11 @@ class CallRetries:
         return self._reasons.keys()
 
     @property
+    def is_in_doubt(self) -> bool:
+        """Whether the call is a write that an earlier attempt may have applied."""
+        return self._may_be_applied and self._effect is not Effect.READ
+
+    @property
     def avoided(self) -> Collection[str]:
         """The nodes that the client found silent after the cluster had reported silent ones."""
         return self._skipped if self._has_silent_peers else ()
@@ -276,7 +283,7 @@ class CallRetries:
         """Returns the error that ends the call when the token callback has failed."""
         if self._effect is Effect.READ or not (self._may_be_applied or self._was_relayed):
             return error
-        return _unknown_outcome(error.message)
+        return unknown_outcome(error.message)
 
     def _delay(self, attempt: Attempt, is_new_node: bool) -> float | None:
         cause = attempt.cause
@@ -295,6 +302,9 @@ class CallRetries:
             if not cause.may_have_arrived and any(map(_is_transient, self._answers.values())):
                 return self._backoff.uncounted(limits.ELECTION_DELAY_MAX_S)
             return self._backoff.counted()
+        if cause.code == "STANDBY" and self._may_fall_back and not is_retryable(cause):
+            self.stale_node, self._may_fall_back = attempt.node, False
+            return 0
         # Each node may redirect once, or two nodes that name each other would be called without a pause.
         if cause.code == "NOT_LEADER" and attempt.has_leader and is_new_node:
             return 0
@@ -342,7 +352,7 @@ class CallRetries:
         if self._effect is not Effect.READ and (self._may_be_applied or (self._was_relayed and is_unchecked)):
             if isinstance(cause, PhoenixmlError) and cause.code in {"OUTCOME_UNKNOWN", *_SETTLES[self._effect]}:
                 return cause
-            return _unknown_outcome(reasons)
+            return unknown_outcome(reasons)
         if isinstance(cause, PhoenixmlError):
             return cause
         if self._outage is not None:
@@ -354,7 +364,7 @@ class CallRetries:
         return unreachable(f"no node is reachable ({reasons})", advice)
 
 
-def _unknown_outcome(reasons: str) -> OutcomeUnknown:
+def unknown_outcome(reasons: str) -> OutcomeUnknown:
     message = f"the write may or may not have been applied ({reasons})"
     return OutcomeUnknown("OUTCOME_UNKNOWN", message, "read the data before you repeat the write", retry="ask")
 

@@ -217,7 +217,8 @@ def from_problem(problem: Mapping[str, Any]) -> PhoenixmlError:
     if problem.get("metadata", {}).get("needs") == "update":
         # The server's text refers to HTTP routes.
         problem = {**problem, "detail": "this query updates documents", "help": "run it with update()"}
-    retry = problem.get("retry", "never")
+    is_role_changing = problem["code"] == "STANDBY" and problem.get("metadata", {}).get("changing") == "true"
+    retry = "after" if is_role_changing else problem.get("retry", "never")
     default = Unavailable if retry in ("after", "elsewhere") else PhoenixmlError
     error = _CLASSES.get(problem["code"], default)(
         problem["code"],

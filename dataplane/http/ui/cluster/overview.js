@@ -169,6 +169,25 @@ export function trustedHosts({ security, securityDetails: details }) {
   ];
 }
 
+/** Replication to or from another cluster. @param {Cluster} cluster */
+export function standby({ standby: view }) {
+  if (!view) return undefined;
+  const other = `cluster ${view.otherCluster} at ${view.otherAddress}`;
+  const title = view.role === "standby"
+    ? `Read-only standby. The primary is ${other}`
+    : view.state === "deposed"
+    ? `Former primary, replaced by ${other}`
+    : `Primary. The standby is ${other}`;
+  const lag = typeof view.lagMs === "number" ? `, ${duration(view.lagMs)} behind` : "";
+  const needsOperator = ["stopped", "diverged", "deposed"].includes(view.state);
+  return notice(
+    needsOperator || view.reason ? "warn" : "info",
+    title,
+    h("p", "", `Replication: ${view.state}${lag}`),
+    view.reason && h("p", "", capitalize(view.reason)),
+  );
+}
+
 /** @param {Cluster} cluster */
 export function moves(cluster) {
   if (cluster.moves.length === 0) return undefined;

@@ -13,6 +13,7 @@ import {
   requestRate,
   SPARKLINE_POINTS,
   split,
+  standby,
   tiles,
   trustedHosts,
 } from "./overview.js";
@@ -127,7 +128,7 @@ export class ClusterScreen {
 
   /** @param {Cluster} cluster */
   #renderNotices(cluster) {
-    patch(this.#notices, problems(cluster, this.#showsAllProblems), moves(cluster), split(cluster));
+    patch(this.#notices, standby(cluster), problems(cluster, this.#showsAllProblems), moves(cluster), split(cluster));
   }
 
   /** @param {MouseEvent} event */

@@ -1,6 +1,16 @@
 // Shows, edits and creates one document.
 
-import { ApiError, ifVersion, path, readStart, request, requestJson, strongOrStale, versionOf } from "../shared/api.js";
+import {
+  ApiError,
+  ifVersion,
+  path,
+  readStart,
+  request,
+  requestJson,
+  staleCause,
+  strongOrStale,
+  versionOf,
+} from "../shared/api.js";
 import { saveFailure } from "../shared/conflict.js";
 import { ask, confirmDiscard } from "../shared/dialogs.js";
 import { fill, h } from "../shared/dom.js";
@@ -179,7 +189,7 @@ export class DocumentPane {
       if (reason || !this.mayWrite || this.#isStale) this.#editor.view(shown, languageOf(text));
       else this.#editor.open({ text: shown });
       fill(this.#readOnlyNote, !binaryView && reason);
-      const restriction = "This node has no quorum, so the document is read-only.";
+      const restriction = `${staleCause}, so the document is read-only.`;
       const reload = button("Reload", () => this.#load());
       fill(
         this.#staleMark,

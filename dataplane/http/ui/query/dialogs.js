@@ -39,7 +39,7 @@ export function editOptions(tab, containers) {
     options.container,
   );
   const consistency = select(
-    [["", "Strong, or stale without a quorum"], ["strong", "Strong"], ["stale", "Stale"]],
+    [["", "Strong if available, otherwise stale"], ["strong", "Strong"], ["stale", "Stale"]],
     options.consistency,
   );
   const limit = select(LIMITS.map((count) => [String(count), `${number(count)} items`]), String(options.limit));

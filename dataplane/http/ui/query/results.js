@@ -1,6 +1,7 @@
 // The pane below the editor: the items of a result, its plan and its profile.
 
 import { searchText } from "../editor/viewer.js";
+import { staleCause } from "../shared/api.js";
 import { fill, h } from "../shared/dom.js";
 import { duration, number, plural, size } from "../shared/format.js";
 import {
@@ -47,7 +48,7 @@ function statusLine({ state, items, summary }) {
 
 /** @param {Execution} execution @param {(namespace: string) => void} declareNamespace */
 function notices({ state, error, summary, items, isStale, hasFallenBack }, declareNamespace) {
-  const restriction = "This node has no quorum. To export the result anyway, choose the consistency Stale.";
+  const restriction = `${staleCause}. To export the result anyway, choose the consistency Stale.`;
   const changed = `${plural(summary?.documentsChanged ?? 0, "document")} changed`;
   return [
     error && errorNotice(error),

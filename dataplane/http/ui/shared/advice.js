@@ -10,6 +10,7 @@ const BY_CODE = {
   DOCUMENT_EXISTS: "choose another name, or allow the existing document to be replaced",
   NO_QUORUM:
     `open the console on another node, or run a query with the consistency Stale, under Options; ${SEE_CLUSTER}`,
+  STANDBY: "open the console on the primary to make changes, or to read with the consistency Strong",
   TIMESTAMP_TOO_OLD: "this version is no longer retained",
   UNAUTHENTICATED: "check the user name and password, or the API key; an administrator can reset them",
 };

@@ -125,16 +125,24 @@ export async function requestJson(method, target, options) {
   return (await request(method, target, options)).json();
 }
 
+/** Why the last read fell back to a stale one. */
+export let staleCause = "";
+
 /**
- * Reads strongly, or else stale if the node has no quorum. The caller must show the mark of a stale result, and must
- * not let it feed a write or an export.
+ * Reads strongly, or else stale if the node has no quorum or belongs to a standby. The caller must show the mark of a
+ * stale result, and must not let it feed a write or an export.
  * @template T @param {(consistency: "strong" | "stale") => Promise<T>} read @returns {Promise<T>}
  */
 export async function strongOrStale(read) {
   try {
     return await read("strong");
   } catch (error) {
+    if (error instanceof ApiError && error.code === "STANDBY") {
+      staleCause = `This cluster is a standby of the primary at ${error.metadata.primary_address}`;
+      return await read("stale");
+    }
     if (!(error instanceof ApiError) || !["NO_QUORUM", "CLOCK_UNAVAILABLE"].includes(error.code)) throw error;
+    staleCause = "This node has no quorum";
     // An error has no place for the mark: a document that this node lacks may well exist.
     return await read("stale").catch(() => Promise.reject(error));
   }

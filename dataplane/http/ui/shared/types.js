@@ -54,13 +54,15 @@
  * @typedef {{id: number, leader: string, term: number, state: string, replicas: Replica[], documents: number,
  *   bytes: number, requestsPerS: number}} Shard
  * @typedef {{id: number, timeMs: number, level: string, subject: string, text: string}} ClusterEvent
+ * @typedef {{role: string, state: string, otherCluster: string, otherAddress: string, lagMs: number | null,
+ *   reason: string}} Standby
  * @typedef {{health: string, shardsState: string, clusterId: string, quorum: boolean, viewFrom: string,
  *   nodes: ClusterNode[], shards: Shard[], events: ClusterEvent[],
  *   attention?: {severity: string, what: string, next: string}[],
  *   moves: {shard: number, from: string, to: string, percent: number}[],
  *   operations?: {kind: string, done: number, all: number, waitsFor: string, estimatedMs?: number,
  *     steps: {group: string, to: string, percent: number}[]}[],
- *   security?: string,
+ *   standby?: Standby | null, security?: string,
  *   securityDetails?: {level: string, trustedHosts?: string[], adoptingHosts?: boolean, hostsEnforced?: boolean} | null,
  *   settings: {replicationFactor: number} | null}} Cluster
  * @typedef {{nodes: number, healthyNodes: number, unhealthyNodes: {name: string, state: string}[],

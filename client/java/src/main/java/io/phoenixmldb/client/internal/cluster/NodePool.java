@@ -3,6 +3,7 @@ package io.phoenixmldb.client.internal.cluster;
 import io.phoenixmldb.client.internal.http.Node;
 import java.time.Duration;
 import java.util.Collections;
+import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -30,15 +31,19 @@ final class NodePool {
     /** The node for an attempt, whether it needs no verification, and the client's cluster if that is known. */
     record Choice(Node node, boolean trusted, String incarnation) {}
 
+    /** The earliest time for the next search for the primary. */
+    volatile Deadline nextSearch = Deadline.after(Duration.ZERO);
+
     private final Settings settings;
     private final boolean carriesCredentials;
+    private final boolean needsTopology;
     private final Map<Node, Entry> entries = new LinkedHashMap<>();
+    private final Map<String, Site> sitesByIncarnation = new HashMap<>();
     private String incarnation;
     private boolean outdated;
     private Deadline nextDiscovery;
     private long discoveryDelayMs;
     private long picks;
-    private boolean needsTopology;
     private Leaders leaders;
     private Homes homes;
     private Deadline nextLeaderRefresh = Deadline.after(Duration.ZERO);
@@ -47,7 +52,8 @@ final class NodePool {
     NodePool(Settings settings, boolean carriesCredentials) {
         this.settings = settings;
         this.carriesCredentials = carriesCredentials;
-        needsTopology = settings.discovery();
+        // Among several seeds, only the lineage in the topology identifies those of a standby.
+        needsTopology = settings.discovery() || settings.seeds().size() > 1;
         startOver(null);
     }
 
@@ -91,7 +97,6 @@ final class NodePool {
         if (entries.size() == 1) {
             return Optional.empty();
         }
-        needsTopology = true;
         routedRequests++;
         outdated |= routedRequests >= LEADER_REFRESH_REQUESTS && nextLeaderRefresh.hasPassed();
         return leader.flatMap(address -> entries.values().stream()
@@ -148,7 +153,8 @@ final class NodePool {
 
     /**
      * Records the cluster that a node has named as its own, and returns whether that is now the client's. The first
-     * one named becomes the client's. Another one replaces it only when all seeds have left it.
+     * one named becomes the client's. Another one replaces it only when all seeds have left it, and not if it is
+     * the standby.
      */
     synchronized boolean identified(Node node, String named) {
         Entry entry = entries.get(node);
@@ -158,17 +164,39 @@ final class NodePool {
         incarnation = incarnation == null ? named : incarnation;
         entry.trusted = Objects.equals(named, incarnation);
         if (entry.trusted) {
+            entry.otherSite = false;
             return true;
         } else if (!entry.seed) {
             entries.remove(node);
             return false;
         }
         entry.fail();
-        if (entries.values().stream().anyMatch(other -> other.seed && other.trusted)) {
+        if (isOtherSite(named) || entries.values().stream().anyMatch(other -> other.seed && other.trusted)) {
             return false;
         }
         startOver(named);
         return true;
+    }
+
+    synchronized Site site(String named) {
+        return sitesByIncarnation.getOrDefault(named, Site.alone(named));
+    }
+
+    /** Records the role that a node has reported, and turns to its cluster if it is a seed of the new primary. */
+    synchronized void learnSite(Node node, String named, Site site) {
+        sitesByIncarnation.put(named, site);
+        if (!settings.seeds().contains(node) || !isOtherSite(named)) {
+            return;
+        } else if (!site.isPrimaryFor(site(incarnation))) {
+            entries.get(node).otherSite = true;
+            return;
+        }
+        startOver(named);
+        // The other seeds may lead to a site that is lost.
+        entries.values().stream().filter(other -> !other.node.equals(node)).forEach(other -> {
+            other.trusted = false;
+            other.fail();
+        });
     }
 
     synchronized void answered(Node node) {
@@ -186,7 +214,17 @@ final class NodePool {
             // Another server may take over the address of a node that has stopped.
             entry.trusted &= entry.seed;
             outdated = true;
+            if (entry.trusted) {
+                // The standby may have been promoted.
+                entries.values().forEach(other -> other.otherSite = false);
+            }
         }
+    }
+
+    /** A single seed defines the cluster, whatever its role. */
+    private boolean isOtherSite(String named) {
+        boolean related = Objects.equals(site(named).lineage(), site(incarnation).lineage());
+        return related && !Objects.equals(named, incarnation) && settings.seeds().size() > 1;
     }
 
     private void startOver(String named) {
@@ -209,6 +247,10 @@ final class NodePool {
         final boolean seed;
         boolean trusted;
         boolean hasAnswered;
+
+        /** The seed leads to the standby of the client's cluster, or to a former primary, and has the longest rest. */
+        boolean otherSite;
+
         int failures;
         long failedAt;
 
@@ -225,7 +267,8 @@ final class NodePool {
         }
 
         boolean isHealthy() {
-            return failures == 0 || System.nanoTime() - failedAt >= REST.toNanos() << (hasAnswered ? 0 : failures - 1);
+            int doublings = otherSite ? REST_DOUBLINGS_MAX : hasAnswered ? 0 : failures - 1;
+            return failures == 0 || System.nanoTime() - failedAt >= REST.toNanos() << doublings;
         }
     }
 }

@@ -46,16 +46,21 @@ public record Problem(
     }
 
     public boolean isRetryable() {
-        return retry.equals("after") || retry.equals("elsewhere");
+        return retry.equals("after") || retry.equals("elsewhere") || isRoleChanging();
     }
 
     public boolean endsTransaction() {
         return retry.equals("transaction");
     }
 
-    /** An election, a restart or a busy cluster, which ends without an operator. A lost quorum does not. */
+    private boolean isRoleChanging() {
+        return is("STANDBY") && "true".equals(metadata.get("changing"));
+    }
+
+    /** An election, a restart, a switchover or load, which ends without an operator. A lost quorum does not. */
     boolean isTransient() {
         return is("SHARD_UNAVAILABLE", "CLOCK_UNAVAILABLE", "OVERLOADED", "SHUTTING_DOWN", "FORMING")
+                || isRoleChanging()
                 || (is("NO_QUORUM") && countNames("answering") > countNames("silent"));
     }
 

@@ -107,8 +107,12 @@ final class RetryState {
         // An attempt that the deadline cuts off would turn a certain failure into an unknown outcome.
         Duration remaining = request.effect == Effect.AUTOCOMMIT && !inDoubt ? left.minus(request.serverTimeout) : left;
         expired = remaining.isZero() || remaining.isNegative();
-        if (expired || isFinal(failure)) {
+        if (expired || isFinal(failure, misrouted)) {
             return OptionalLong.empty();
+        } else if (!misrouted && fallsBackOnStandby(failure)) {
+            staleNode = node;
+            request.mayFallBack = false;
+            return OptionalLong.of(0);
         }
         // Once per node, because two nodes that name each other would otherwise be asked without a pause.
         boolean wasSkipped = failure.kind == Failure.Kind.SKIPPED || failure.kind == Failure.Kind.FOREIGN;
@@ -215,10 +219,15 @@ final class RetryState {
         return problem.isRetryable() || (replays && (problem.endsTransaction() || problem.leavesInDoubt()));
     }
 
-    private boolean isFinal(Failure failure) {
+    private boolean fallsBackOnStandby(Failure failure) {
+        return request.mayFallBack && failure.is("STANDBY") && !failure.problem.isRetryable();
+    }
+
+    private boolean isFinal(Failure failure, boolean misrouted) {
+        boolean hasAlternative = misrouted || fallsBackOnStandby(failure);
         // Any node forwards a transaction's requests, so NOT_LEADER means that its coordinator is gone.
         return (request.inTransaction && failure.is("NOT_LEADER"))
-                || (failure.problem != null && !maySucceedAfter(failure.problem))
+                || (failure.problem != null && !maySucceedAfter(failure.problem) && !hasAlternative)
                 || (inDoubt && request.effect == Effect.UPDATE)
                 || !request.body.canRepeat();
     }

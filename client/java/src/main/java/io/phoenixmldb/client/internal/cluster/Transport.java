@@ -64,6 +64,9 @@ public final class Transport {
         if (routed != null) {
             request.prefer(routed);
         }
+        // The cluster of the first attempt that may have been applied.
+        String origin = null;
+        long promotedMs = 0;
         try (WriteSession.Ticket ticket = request.session == null ? null : request.session.begin()) {
             while (!isCancelled()) {
                 String authorization;
@@ -78,7 +81,17 @@ public final class Transport {
                 NodePool.Choice choice = nodes.pick(request.preferred, state);
                 try {
                     request.header("Authorization", authorization);
-                    request.header(Attempts.CLUSTER_HEADER, discovery.verify(choice, state, deadline));
+                    String incarnation = discovery.verify(choice, state, deadline);
+                    boolean hasMoved = origin != null && !origin.equals(incarnation);
+                    if (!state.isInDoubt()) {
+                        origin = incarnation;
+                        promotedMs = nodes.site(incarnation).promotedMs();
+                    } else if ((hasMoved && !discovery.examine(choice.node(), authorization, deadline))
+                            || nodes.site(incarnation).promotedMs() != promotedMs) {
+                        // A promoted cluster may have a write without the record that prevents its repetition.
+                        throw RetryState.unknownOutcome("another cluster has taken over since it was sent", null);
+                    }
+                    request.header(Attempts.CLUSTER_HEADER, incarnation);
                     request.header("Phoenixml-Write-Id", ticket == null ? null : ticket.writeId() + idSuffix);
                     T value = attempts.run(choice.node(), request, reader, state.healthTimeout(), deadline);
                     nodes.answered(choice.node());
@@ -95,6 +108,7 @@ public final class Transport {
                     if (misrouted) {
                         nodes.forgetLeader(node);
                     }
+                    misrouted |= discovery.findsPrimary(choice, failure, authorization, deadline);
                     OptionalLong delayMs = state.next(
                             node, failure, leader != null, misrouted, nodes.alternativesTo(node, state),
                             deadline.remaining());
