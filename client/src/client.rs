@@ -16,6 +16,7 @@ use crate::session::{Session, Ticket};
 use crate::sign_in::{Channel, Login};
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
+use phoenixmldb_proto::PublicError;
 use phoenixmldb_types::Code;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_MAX;
 use std::any::Any;
@@ -310,6 +311,7 @@ impl Client {
         let mut foreign: Vec<String> = Vec::new();
         let mut hint = preferred.map(str::to_owned);
         let mut last_pause = begun;
+        let promoted_ms = pool.promoted_ms();
         loop {
             let node = pool.pick(hint.take().as_deref(), &history.tried);
             let attempt = tokio::time::timeout_at(deadline, pool.ask(node, effect.hedging(), &call)).await;
@@ -326,6 +328,18 @@ impl Client {
             };
             history.is_mute |= is_mute;
             history.is_open |= is_open;
+            let is_standby = PublicError::from(&status).code == Code::Standby;
+            let has_moved = is_standby && pool.find_primary(&node).await;
+            // A promoted cluster may have the result of a write without the record that would keep it from being applied again.
+            if history.is_open && effect.hedging() != Hedging::Read && pool.promoted_ms() != promoted_ms {
+                let (error, node) = (Box::new(crate::error::unknown(&history.tried)), node.address.clone());
+                return Err(ClientError::Refused { error, node, attempts: history.tried.len() });
+            }
+            if has_moved {
+                hint = None;
+                foreign.clear();
+                continue;
+            }
             // The pool has dropped the address or followed the seeds to their new cluster, and nothing was done.
             if is_wrong_cluster(&status) && !foreign.contains(&node.address) {
                 foreign.push(node.address.clone());
@@ -344,6 +358,10 @@ impl Client {
             }
             hint = error.get("leader_address").map(str::to_owned);
             let fallback = fallback.filter(|fallback| !fallback.has_begun());
+            if let Some(fallback) = fallback.filter(|_| is_standby && !passes) {
+                fallback.begin(error);
+                continue;
+            }
             if fallback.is_some() && matches!(error.code, Code::NotLeader | Code::Forming) {
                 minority.exclude(&node.address);
             }

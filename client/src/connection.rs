@@ -14,7 +14,7 @@ use crate::sign_in::{Channel, Credentials, Login, is_local};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
-use phoenixmldb_tls::Connector;
+use phoenixmldb_tls::{Connector, Trust, authorities_from_text};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -35,6 +35,36 @@ const CONNECTION_WINDOW_BYTES: u32 = 256 * STREAM_WINDOW_BYTES;
 /// Longest time that a check may take: longer than the keepalive needs to notice a dead peer, and than a connection takes to open
 /// while the first name server is down.
 const CHECK_LIMIT: Duration = Duration::from_secs(8);
+
+/// How much of a page the primary may send before its standby reads it, in bytes: all of it, so that a page takes one round trip.
+const SITE_WINDOW_BYTES: u32 = 4 << 20;
+
+/// Time for a ping between two sites that waits behind the pages on a slow link.
+const SITE_PATIENCE: Duration = Duration::from_secs(10);
+
+fn endpoint(address: &str) -> Option<Endpoint> {
+    let endpoint = Endpoint::from_shared(format!("http://{address}"))
+        .ok()?
+        .http2_keep_alive_interval(Duration::from_secs(2))
+        .keep_alive_timeout(Duration::from_secs(2))
+        .keep_alive_while_idle(true)
+        .max_frame_size(STREAM_WINDOW_BYTES)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+    Some(endpoint)
+}
+
+/// The encrypted connection of a node to another cluster. Without `authorities`, the system's are trusted.
+pub fn site_channel(address: &str, authorities: &[String]) -> Result<tonic::transport::Channel, String> {
+    let trust = match authorities {
+        [] => Trust::System,
+        texts => Trust::Authorities(authorities_from_text(texts).map_err(|error| error.to_string())?),
+    };
+    let connector = Connector::new(trust, None).map_err(|error| error.to_string())?;
+    let endpoint = endpoint(address).ok_or_else(|| format!("{address:?} is not host:port"))?;
+    let endpoint = endpoint.initial_stream_window_size(SITE_WINDOW_BYTES).keep_alive_timeout(SITE_PATIENCE);
+    Ok(encryption::channel(&endpoint, Some(&connector), &encryption::StepLimit::new(Duration::from_secs(2))))
+}
 
 /// What all connections of a client have in common.
 pub(crate) struct Settings {
@@ -112,14 +142,7 @@ impl Connection {
         if settings.credentials.is_some() && !is_private && !is_seed {
             return None;
         }
-        let endpoint = Endpoint::from_shared(format!("http://{address}"))
-            .ok()?
-            .http2_keep_alive_interval(Duration::from_secs(2))
-            .keep_alive_timeout(Duration::from_secs(2))
-            .keep_alive_while_idle(true)
-            .max_frame_size(STREAM_WINDOW_BYTES)
-            .initial_stream_window_size(STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+        let endpoint = endpoint(address)?;
         let limit = encryption::StepLimit::new(settings.connect_timeout);
         let connect = |multiplexes| {
             let network = || Transport::Network(encryption::channel(&endpoint, settings.connector.as_ref(), &limit));

@@ -81,6 +81,7 @@ impl Pool {
             self.found_other_cluster(node).await;
             return false;
         }
+        self.learn_site(&node.incarnation, topology);
         let data = topology.nodes.iter().filter(|node| node.data && !node.client_address.is_empty());
         self.learn(data.map(|node| node.client_address.clone()));
         true

@@ -24,12 +24,14 @@ impl Fallback {
     }
 
     /// The error for the caller. An error has no stale mark, so a document that an old snapshot lacks must not be
-    /// reported as missing.
+    /// reported as missing. A standby is the exception: all its reads are stale, and its callers know that.
     pub(crate) fn reported(self, failure: ClientError) -> ClientError {
         let depends_on_data = matches!(failure.code(), Some(Code::DocumentNotFound | Code::QueryDynamic))
             && failure.class() != Some(ErrorClass::ContextItemAbsent);
         match (self.refusal.into_inner(), failure) {
-            (Some(mut refusal), ClientError::Refused { error, node, attempts }) if depends_on_data => {
+            (Some(mut refusal), ClientError::Refused { error, node, attempts })
+                if depends_on_data && refusal.code != Code::Standby =>
+            {
                 refusal.message = format!("{}; a stale read reported: {}", refusal.message, error.message);
                 ClientError::Refused { error: Box::new(refusal), node, attempts }
             }

@@ -52,6 +52,11 @@ pub(crate) struct Failure {
     pub(crate) passes: bool,
 }
 
+/// Whether a standby has refused the call while the role of the primary moves.
+fn is_changing_role(error: &PublicError) -> bool {
+    error.code == Code::Standby && error.get("changing") == Some("true")
+}
+
 pub(crate) struct History {
     effect: Effect,
     /// The address and the reason of each failed attempt.
@@ -101,7 +106,7 @@ impl History {
         };
         let is_retryable = match self.effect {
             Effect::None | Effect::Report | Effect::Once | Effect::OnceAsStream | Effect::OnceToContainer => {
-                is_unreachable || retry::is_retryable(&error)
+                is_unreachable || retry::is_retryable(&error) || is_changing_role(&error)
             }
             Effect::Unknown => matches!(error.code, Code::NotLeader | Code::Forming),
         };
@@ -114,7 +119,7 @@ impl History {
             return self.is_starting;
         }
         // A node that has just started needs a moment to find the others.
-        retry::passes(error) || (self.is_starting && retry::is_from_minority(error))
+        retry::passes(error) || is_changing_role(error) || (self.is_starting && retry::is_from_minority(error))
     }
 
     /// The last refusal that is about the cluster, unless an attempt may have been carried out.

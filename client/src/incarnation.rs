@@ -26,6 +26,15 @@ impl Incarnation {
         self.0.get().is_some()
     }
 
+    pub(crate) fn name(&self) -> Option<&str> {
+        self.0.get()?.to_str().ok()
+    }
+
+    /// Whether both belong to the same set of connections.
+    pub(crate) fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
     /// Sets the incarnation, unless it is known.
     pub(crate) fn learn(&self, name: &str) {
         if let Some(name) = HeaderValue::from_str(name).ok().filter(|name| !name.is_empty()) {

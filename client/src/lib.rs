@@ -47,6 +47,7 @@
 //! | `connection` | the connection to one address, and the check of who answers there |
 //! | `discovery` | learning the other nodes |
 //! | `incarnation` | the header that restricts requests to the seeds' cluster |
+//! | `sites`, `standby` | finding the primary of two clusters, and changing their roles |
 //! | `deletions` | undeletes and purges |
 //! | `multiplex` | the stream that small calls share |
 //! | `leader_cache` | the cache of shard leaders |
@@ -100,6 +101,8 @@ pub mod retry;
 pub mod rules;
 mod session;
 mod sign_in;
+mod sites;
+mod standby;
 mod statistics;
 pub mod streams;
 pub mod transaction;
@@ -117,6 +120,8 @@ mod fallback_test;
 
 pub use admin::ContainerLayout;
 pub use client::Client;
+#[doc(hidden)]
+pub use connection::site_channel;
 pub use error::ClientError;
 #[doc(hidden)]
 pub use incarnation::LocalCalls;

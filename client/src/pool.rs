@@ -5,14 +5,16 @@
 //! has never answered, is left out longer after each failure: behind a port mapping its address does not work here.
 //!
 //! An address that leads to another cluster gets no calls. The seeds define the cluster: when they answer as a new one,
-//! the pool starts over with them.
+//! the pool starts over with them. They may also name its standby, to which the pool turns once that is the primary.
 
 use crate::connection::{Check, Connection, Settings, Verdict};
 use crate::incarnation::Incarnation;
 use crate::options::{ClusterClientOptions, LoadBalancing};
+use crate::sites::{Kinship, site_of};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
+use phoenixmldb_proto::admin::{Topology, TopologySite};
 use rand::RngExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -87,6 +89,10 @@ pub(crate) struct Pool {
     strategy: LoadBalancing,
     seeds: Vec<String>,
     settings: Settings,
+    /// The role of the cluster, as it has last reported it.
+    site: Mutex<Option<TopologySite>>,
+    /// When the last search for the primary has ended. The lock is held during one.
+    pub(crate) searched_at: tokio::sync::Mutex<Option<Instant>>,
 }
 
 impl Pool {
@@ -98,6 +104,8 @@ impl Pool {
             strategy: options.load_balancing,
             seeds: options.nodes.clone(),
             settings,
+            site: Mutex::new(None),
+            searched_at: tokio::sync::Mutex::new(None),
         };
         pool.add(&mut pool.nodes.lock(), pool.seeds.iter().cloned(), true);
         pool
@@ -179,7 +187,11 @@ impl Pool {
         let is_it = |node: &Node| std::ptr::eq(&*node.connection, connection);
         // A seed that has only ever answered as another cluster is a mistake in the options, and no successor.
         let is_mistake = |node: &Node| node.is_foreign && node.heard_at.is_none();
-        let may_follow = connection.is_seed && self.nodes.lock().iter().any(|node| is_it(node) && !is_mistake(node));
+        let kinship = if connection.is_seed && self.seeds.len() > 1 { self.examine(connection).await } else { None };
+        let is_other_site = kinship.is_some_and(|kinship| kinship != Kinship::Unrelated);
+        let may_follow = connection.is_seed
+            && !is_other_site
+            && self.nodes.lock().iter().any(|node| is_it(node) && !is_mistake(node));
         let other_seeds = |node: &Node| node.connection.is_seed && !is_it(node);
         let is_member = |_: &Connection, verdict| matches!(verdict, Verdict::Member);
         let follows =
@@ -188,15 +200,59 @@ impl Pool {
         // A concurrent call may have started over already.
         let Some(node) = nodes.iter_mut().find(|node| is_it(node)) else { return };
         if follows {
-            nodes.clear();
-            self.add(&mut nodes, self.seeds.iter().cloned(), true);
-            self.is_outdated.store(true, Ordering::Relaxed);
-            return;
+            return self.start_over(&mut nodes, None);
         }
         connection.set_confirmed(false);
         node.is_foreign = true;
         node.failed_at = Some(Instant::now());
-        node.never_answered = (!connection.is_seed).then_some(REST_DOUBLINGS_MAX + 1);
+        node.never_answered = (!connection.is_seed || is_other_site).then_some(REST_DOUBLINGS_MAX + 1);
+    }
+
+    fn start_over(&self, nodes: &mut Vec<Node>, site: Option<TopologySite>) {
+        nodes.clear();
+        self.add(nodes, self.seeds.iter().cloned(), true);
+        self.is_outdated.store(true, Ordering::Relaxed);
+        *self.site.lock() = site;
+    }
+
+    /// Starts over with the cluster of `topology`, unless a concurrent call has left the cluster `former` already.
+    pub(crate) fn turn_to(&self, former: &Incarnation, topology: &Topology) {
+        let mut nodes = self.nodes.lock();
+        if nodes[0].connection.incarnation.is(former) {
+            self.start_over(&mut nodes, Some(site_of(topology)));
+            nodes[0].connection.incarnation.learn(&topology.incarnation);
+        }
+    }
+
+    pub(crate) fn is_bound_to(&self, incarnation: &Incarnation) -> bool {
+        self.nodes.lock()[0].connection.incarnation.is(incarnation)
+    }
+
+    pub(crate) fn learn_site(&self, incarnation: &Incarnation, topology: &Topology) {
+        let nodes = self.nodes.lock();
+        if nodes[0].connection.incarnation.is(incarnation) {
+            *self.site.lock() = Some(site_of(topology));
+        }
+    }
+
+    /// The role of the cluster. One that has not reported it is taken for the first primary of its lineage.
+    pub(crate) fn site(&self, incarnation: &Incarnation) -> Option<TopologySite> {
+        let first = || Some(TopologySite { lineage: incarnation.name()?.to_owned(), ..TopologySite::default() });
+        self.site.lock().clone().or_else(first)
+    }
+
+    /// The time of the last promotion that the client has heard of.
+    pub(crate) fn promoted_ms(&self) -> u64 {
+        self.site.lock().as_ref().map_or(0, |site| site.promoted_ms)
+    }
+
+    pub(crate) fn seed_connections(&self) -> Vec<Arc<Connection>> {
+        self.nodes.lock().iter().filter(|node| node.connection.is_seed).map(|node| node.connection.clone()).collect()
+    }
+
+    /// A new connection to a seed, which any cluster accepts.
+    pub(crate) fn unbound_connection(&self, address: &str) -> Option<Arc<Connection>> {
+        Connection::new(address, true, &Incarnation::default(), &self.settings)
     }
 
     /// Whether the node stands in the options or has answered before, and does not hang.

@@ -43,6 +43,14 @@ fn main() -> Result<(), Box<dyn Error>> {
         .field_attribute(".phoenixmldb.admin.v1.ShardView.resolved_timestamp", "#[serde(with = \"crate::json\")]")
         .field_attribute(".phoenixmldb.admin.v1.DataLossView.intact_timestamp", "#[serde(with = \"crate::json\")]")
         .field_attribute(".phoenixmldb.admin.v1.DataLossView.resumed_timestamp", "#[serde(with = \"crate::json\")]")
+        .field_attribute(
+            ".phoenixmldb.admin.v1.StandbyView.safe_timestamp",
+            "#[serde(with = \"crate::json::optional\")]",
+        )
+        .field_attribute(
+            ".phoenixmldb.admin.v1.StandbyView.common_timestamp",
+            "#[serde(with = \"crate::json::optional\")]",
+        )
         .field_attribute(".phoenixmldb.admin.v1.FormerExpiry.until_timestamp", "#[serde(with = \"crate::json\")]")
         .compile_fds(descriptors)?;
     Ok(())

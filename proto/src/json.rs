@@ -23,3 +23,18 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
         Written::Number(number) => Ok(number),
     }
 }
+
+pub(crate) mod optional {
+    use serde::{Deserializer, Serializer};
+
+    #[allow(clippy::ref_option)] // serde passes a reference to the field
+    pub(crate) fn serialize<S: Serializer>(number: &Option<u64>, serializer: S) -> Result<S::Ok, S::Error> {
+        serde::Serialize::serialize(&number.map(|number| number.to_string()), serializer)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
+        #[derive(serde::Deserialize)]
+        struct Present(#[serde(deserialize_with = "super::deserialize")] u64);
+        Ok(<Option<Present> as serde::Deserialize>::deserialize(deserializer)?.map(|present| present.0))
+    }
+}

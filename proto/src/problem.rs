@@ -66,6 +66,7 @@ fn status_of(code: Code) -> StatusCode {
         | Code::WrongCluster
         | Code::IdentityMismatch
         | Code::ReadOnly
+        | Code::Standby
         | Code::ShuttingDown => StatusCode::SERVICE_UNAVAILABLE,
         Code::DeadlineExceeded | Code::OutcomeUnknown => StatusCode::GATEWAY_TIMEOUT,
         // `Code` is not exhaustive. A test checks that only `Code::Internal` ends up here.

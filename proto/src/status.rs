@@ -193,7 +193,7 @@ const fn grpc(code: Code) -> Grpc {
         | Code::ShuttingDown => Grpc::Unavailable,
         Code::TxnConflict | Code::TxnAborted => Grpc::Aborted,
         Code::OutcomeUnknown => Grpc::Unknown,
-        Code::IdentityMismatch => Grpc::FailedPrecondition,
+        Code::IdentityMismatch | Code::Standby => Grpc::FailedPrecondition,
         Code::Unauthenticated => Grpc::Unauthenticated,
         Code::PermissionDenied => Grpc::PermissionDenied,
         // `Code::Internal`. `Code` may get more variants, so the compiler does not accept a complete list.

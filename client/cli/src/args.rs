@@ -128,6 +128,10 @@ pub const COMMANDS: &[Row] = &[
             "ListTransactions",
         ],
     ),
+    row::<standby::Standby>(
+        "standby",
+        &["GetCluster", "FollowPrimary", "SwitchOver", "PromoteStandby", "RemoveStandby"],
+    ),
     row::<drill::Drill>("drill", &["GetCluster", "CreateContainer", "PutDocument", "GetDocument", "DeleteContainer"]),
     row::<login::Login>("login", &["WhoAmI", "GetSignIn"]),
     row::<logout::Logout>("logout", &[]),
@@ -203,7 +207,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
             "check",
         ],
     ),
-    ("Backup", &["backup", "restore", "restore-node"]),
+    ("Backup", &["backup", "restore", "restore-node", "standby"]),
     (
         "Security",
         &["secure", "allow", "login", "logout", "whoami", "passwd", "user", "role", "key", "oidc", "token", "audit"],

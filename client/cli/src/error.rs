@@ -68,7 +68,7 @@ fn exit(code: Code) -> Exit {
         Code::Forming | Code::NoQuorum | Code::ShardUnavailable | Code::ClockUnavailable | Code::ControlUnavailable => {
             Exit::Unhealthy
         }
-        Code::Refused => Exit::Refused,
+        Code::Refused | Code::Standby => Exit::Refused,
         Code::Unauthenticated | Code::PermissionDenied | Code::TlsRequired => Exit::Auth,
         Code::DeadlineExceeded => Exit::Timeout,
         // Other crates cannot list all codes, because later releases may add some. A test below lists those of today.

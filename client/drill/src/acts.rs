@@ -52,6 +52,7 @@ pub(crate) async fn act(stage: &Stage<'_>) -> Result<(), DrillError> {
             Ok(())
         }
         Drill::AddNode => add_node(stage).await.map(drop),
+        Drill::SiteFailover => Box::pin(crate::sites::act(stage)).await,
         Drill::Split => split(stage).await,
         Drill::Overload => Box::pin(overload::act(stage)).await,
         Drill::RemoveNode => {

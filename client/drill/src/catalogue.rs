@@ -19,6 +19,7 @@ pub enum Drill {
     Split,
     Overload,
     BrokenLink,
+    SiteFailover,
 }
 
 /// A drill as `drill ls` lists it.
@@ -52,6 +53,7 @@ pub const DRILLS: &[Row] = &[
         "broken-link",
         "the node leading the most shards cannot reach one other; not included in all",
     ),
+    row(Drill::SiteFailover, "site-failover", "the standby cluster takes over, and hands back; not included in all"),
 ];
 
 impl Drill {
@@ -71,11 +73,11 @@ impl Drill {
         self != Self::Split
     }
 
-    /// False for a drill that runs only when it is named: a split is permanent, and overload and a broken link delay the
+    /// False for a drill that runs only when it is named: a split is permanent, and overload, a broken link and a switchover delay the
     /// cluster's own clients, which a schedule of `drill run all` does not expect.
     #[must_use]
     pub fn is_part_of_all(self) -> bool {
-        self.is_reversible() && !matches!(self, Self::Overload | Self::BrokenLink)
+        self.is_reversible() && !matches!(self, Self::Overload | Self::BrokenLink | Self::SiteFailover)
     }
 
     #[must_use]
@@ -90,7 +92,7 @@ mod tests {
 
     #[test]
     fn every_drill_has_a_row_with_the_name_that_reports_have() {
-        let last = Drill::BrokenLink as usize;
+        let last = Drill::SiteFailover as usize;
         assert_eq!(DRILLS.iter().map(|row| row.drill as usize).collect::<Vec<_>>(), (0..=last).collect::<Vec<_>>());
         for row in DRILLS {
             assert_eq!(serde_json::to_value(row.drill).unwrap(), row.name);

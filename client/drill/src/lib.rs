@@ -12,6 +12,7 @@
 //! | `acts`, `compare` | what each drill breaks, step by step |
 //! | `minority` | checks what a partitioned node does with writes and reads |
 //! | `overload` | runs a crowd of queries, and checks that the cluster only rejects some |
+//! | `sites` | switches over to the standby cluster and back |
 //! | `stage`, `mending` | what the steps share; how everything is undone |
 //! | `watcher` | looks at the cluster meanwhile |
 //! | [`load`] | writers and readers; also for `demo` and for tests |
@@ -42,6 +43,7 @@ pub mod report;
 pub mod run;
 pub mod safety;
 pub mod server;
+mod sites;
 mod stage;
 mod watcher;
 

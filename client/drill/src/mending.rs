@@ -32,6 +32,9 @@ pub(crate) async fn mend(stage: &Stage<'_>, limit: Duration) -> Vec<String> {
             Undo::Container(name) => {
                 (format!("container {name} still exists"), format!("phoenixmldb-cluster container delete {name}"))
             }
+            Undo::Switchover(_) => {
+                ("the roles may still be swapped".to_owned(), "phoenixmldb-cluster standby status".to_owned())
+            }
             Undo::Server(_) => continue,
         };
         let why = match timeout(limit, Box::pin(undone(stage, undo))).await {
@@ -49,6 +52,7 @@ async fn undone(stage: &Stage<'_>, undo: Undo) -> Result<(), DrillError> {
         Undo::Server(broken) => broken.mend().await,
         Undo::Guest(guest) => remove(stage, guest).await,
         Undo::Pins => stage.unpin().await,
+        Undo::Switchover(home) => crate::sites::switch_back(stage, &home).await,
         Undo::Container(name) => Ok(stage.client.delete_container(&name, true).await.map(drop)?),
     }
 }

@@ -39,6 +39,7 @@ impl Plan {
             | Drill::AddNode
             | Drill::RemoveNode
             | Drill::Split
+            | Drill::SiteFailover
             | Drill::Overload => &[],
         }
     }
@@ -105,6 +106,11 @@ pub fn plan(drill: Drill, cluster: &ClusterSnapshot, reachable: &BTreeSet<String
             let does =
                 format!("blocks the connections from {}, {}, to {}", victim.name, leading(victim, cluster), peer.name);
             (vec![victim.name.clone()], does)
+        }
+        Drill::SiteFailover => {
+            let standby = cluster.standby.as_ref().filter(|view| view.state == "following");
+            let standby = standby.ok_or("the drill needs a standby cluster that follows its primary")?;
+            (Vec::new(), format!("swaps the roles of this cluster and {}, and swaps them back", standby.other_cluster))
         }
         Drill::Split => {
             let shard = shard_to_split(cluster).ok_or("the cluster has no shards yet")?;

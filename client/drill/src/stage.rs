@@ -25,6 +25,8 @@ pub(crate) enum Undo {
     /// Leaderships that balancing leaves where they are.
     Pins,
     Container(String),
+    /// A client of the cluster that was the primary.
+    Switchover(Client),
 }
 
 /// What the steps of a drill need.

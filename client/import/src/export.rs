@@ -28,6 +28,8 @@ pub struct Export {
     pub stale: bool,
     /// The timestamp to read at, instead of the present.
     pub at: Option<u64>,
+    /// Export only documents with a later version than this.
+    pub since: u64,
 }
 
 /// The result of an export.
@@ -75,7 +77,7 @@ impl Export {
         };
         let (fetched, to_write) = mpsc::channel(1);
         let writer = tokio::task::spawn_blocking(move || write_all(folder, to_write));
-        let read = fetch_all(&reader, &self.container, options, fetched).await;
+        let read = fetch_all(&reader, &self.container, options, self.since, fetched).await;
         let written = writer.await.map_err(|error| JobError::io(&std::io::Error::other(error)))?;
         let Done { folder, documents, bytes, mut refused } = written?;
         let read = read?;
@@ -146,6 +148,7 @@ async fn fetch_all(
     client: &Client,
     container: &str,
     mut options: ListOptions,
+    since: u64,
     writer: mpsc::Sender<Vec<Fetched>>,
 ) -> Result<ReadInfo, JobError> {
     let mut first_read = None;
@@ -159,6 +162,7 @@ async fn fetch_all(
         let mut batches: VecDeque<_> = page
             .documents
             .into_iter()
+            .filter(|info| info.version > since)
             .filter_map(|info| {
                 let bytes = info.bytes;
                 open.push(info, bytes)

@@ -3,7 +3,7 @@
 //! A call without a row needs [`Permission::Admin`], and a test in `tests/tidy.rs` fails until it has one.
 
 use crate::permission::{Permission, Permissions};
-use Permission::{Admin, Container, Delete, Get, Monitor, Operate, Put, Query};
+use Permission::{Admin, Container, Delete, Get, Monitor, Operate, Put, Query, Replicate};
 
 /// What a call needs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -172,6 +172,18 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
     // The task makes the calls for documents in the name of its caller. To use the node's storage, it also needs `get` or `container`
     // on some container; to write a volume, `get` on all containers of the backup.
     ("phoenixmldb.v1.BackupService", &[("RunVolumeTask", cluster(Monitor))]),
+    (
+        "phoenixmldb.v1.StandbyService",
+        &[
+            // It replaces the users of the cluster.
+            ("FollowPrimary", cluster(Admin)),
+            ("SwitchOver", cluster(Operate)),
+            ("PromoteStandby", cluster(Operate)),
+            ("RemoveStandby", cluster(Operate)),
+            ("CallPrimary", cluster(Replicate)),
+            ("ExportVersions", cluster(Replicate)),
+        ],
+    ),
     (
         "phoenixmldb.admin.v1.ClusterService",
         &[

@@ -21,12 +21,23 @@ pub enum Permission {
     Operate,
     /// Change users, roles, keys and what protects the cluster.
     Admin,
+    /// Copy everything to a standby, including hidden documents and password hashes, and hand it the role of the primary.
+    Replicate,
 }
 
 impl Permission {
     /// In the order in which people read them.
-    pub const ALL: [Self; 8] =
-        [Self::Get, Self::Put, Self::Delete, Self::Query, Self::Container, Self::Monitor, Self::Operate, Self::Admin];
+    pub const ALL: [Self; 9] = [
+        Self::Get,
+        Self::Put,
+        Self::Delete,
+        Self::Query,
+        Self::Container,
+        Self::Monitor,
+        Self::Operate,
+        Self::Admin,
+        Self::Replicate,
+    ];
 
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -39,6 +50,7 @@ impl Permission {
             Self::Monitor => "monitor",
             Self::Operate => "operate",
             Self::Admin => "admin",
+            Self::Replicate => "replicate",
         }
     }
 
@@ -53,18 +65,18 @@ impl Permission {
     pub const fn is_for_containers(self) -> bool {
         match self {
             Self::Get | Self::Put | Self::Delete | Self::Query | Self::Container => true,
-            Self::Monitor | Self::Operate | Self::Admin => false,
+            Self::Monitor | Self::Operate | Self::Admin | Self::Replicate => false,
         }
     }
 }
 
 /// A set of permissions.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Hash)]
-pub struct Permissions(u8);
+pub struct Permissions(u16);
 
 impl Permissions {
     pub const NONE: Self = Self(0);
-    pub const ALL: Self = Self(u8::MAX);
+    pub const ALL: Self = Self::of(&Permission::ALL);
 
     #[must_use]
     pub const fn of(permissions: &[Permission]) -> Self {

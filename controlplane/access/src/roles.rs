@@ -18,7 +18,7 @@ const BUILT_IN: &[(&str, Permissions)] = &[
     ("monitor", Permissions::of(&[Permission::Monitor])),
     ("writer", Permissions::of(&[Permission::Get, Permission::Query, Permission::Put, Permission::Delete])),
     ("reader", Permissions::of(&[Permission::Get, Permission::Query])),
-    (ANONYMOUS, Permissions::ALL.without(Permissions::of(&[Permission::Admin]))),
+    (ANONYMOUS, Permissions::ALL.without(Permissions::of(&[Permission::Admin, Permission::Replicate]))),
 ];
 
 /// What a built-in role allows. `None`: there is no built-in role of this name.

@@ -89,6 +89,7 @@ pub fn snapshot(
         warnings.extend(notes.iter().map(|note| format!("{name}: {note}")));
     }
     ClusterSnapshot {
+        standby: None,
         cluster_id,
         incarnation,
         formation: if formed { "formed".to_owned() } else { viewpoint.forming.clone() },

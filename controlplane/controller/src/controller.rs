@@ -66,6 +66,7 @@ pub struct Controller {
     pub(crate) shared_view: tokio::sync::Mutex<Option<SharedView>>,
     pub(crate) failed_moves: Mutex<FailedMoves>,
     pub(crate) stalls: Mutex<Stalls>,
+    pub(crate) standby_contact: Mutex<Option<crate::standby::Contact>>,
     pub(crate) postponed: Mutex<PostponedRebuilds>,
     /// Locked before `heartbeats` where both are needed.
     pub(crate) absentees: Mutex<Absentees>,
@@ -117,6 +118,7 @@ impl Controller {
             failed_moves,
             stalls,
             postponed: Mutex::default(),
+            standby_contact: Mutex::default(),
             absentees: Mutex::default(),
             membership: membership.clone(),
             settings: settings.clone(),
@@ -336,6 +338,9 @@ impl Controller {
             cluster.operations.extend(self.ask_splitter(&state, |splitter| splitter.operation(viewpoint.wall_ms)));
         }
         crate::cluster_view::note_leader_changes(&mut cluster);
+        let contact = *self.standby_contact.lock();
+        cluster.standby = crate::standby_view::view(&state, contact, viewpoint.now, viewpoint.wall_ms);
+        cluster.problems.extend(cluster.standby.as_ref().and_then(crate::standby_view::problem_of));
         cluster.problems.extend(self.failed_moves.lock().problems());
         cluster.problems.extend(self.tls_problem(&state, &self.heartbeats.lock(), viewpoint.now));
         cluster.problems.extend(self.ask_splitter(&state, |splitter| splitter.problems(self.now_ms())));

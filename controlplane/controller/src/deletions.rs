@@ -34,7 +34,7 @@ impl Controller {
         self.propose(&Command::PurgeContainers { deletions, lacks_space: true, now_ms: self.now_ms() }).await.map(drop)
     }
 
-    fn lacks_space(&self, state: &ClusterState) -> bool {
+    pub(crate) fn lacks_space(&self, state: &ClusterState) -> bool {
         let heartbeats = self.heartbeats.lock();
         let now = self.clock.monotonic();
         // By the stricter of the two thresholds, so that space returns before writes stop.

@@ -43,6 +43,7 @@ impl Controller {
                 *self.trends.lock() = Trends::default();
                 self.failed_moves.lock().forget();
                 self.stalls.lock().forget();
+                *self.standby_contact.lock() = None;
                 tracing::info!(term = token.term, "leading the control group");
             }
             if let Err(error) = self.perform_duties().await {
@@ -90,14 +91,19 @@ impl Controller {
             let clock = oracle_voters(settings.replication_factor, &nodes, &shards);
             self.propose(&Command::Place { shards, clock, now_ms }).await?;
         }
-        self.complete_indexes(&state, now_ms).await?;
+        self.protect_primary(&state, now_ms).await?;
+        // A standby takes these steps from its primary.
+        let is_writable = state.site.is_writable();
+        if is_writable {
+            self.complete_indexes(&state, now_ms).await?;
+            self.purge_for_space(&state).await?;
+        }
         self.release_names(&state).await?;
-        self.purge_for_space(&state).await?;
         self.record_leaders(&state, now_ms).await?;
         self.record_node_states(&state, now_ms).await?;
         self.record_problems(&found, &state, now_ms).await?;
         self.advance_splits().await?;
-        self.age_indexes(&state, now_ms).await
+        if is_writable { self.age_indexes(&state, now_ms).await } else { Ok(()) }
     }
 
     /// Whether a node is about to report which release it runs. The wait is bounded, because a minority may be absent.

@@ -115,6 +115,8 @@ mod shared_view;
 mod split_requests;
 mod splits;
 mod stalls;
+mod standby;
+mod standby_view;
 pub mod state_file;
 pub mod time_span;
 mod timestamps;

@@ -235,3 +235,23 @@ pub const SMALL_CLUSTER_NODES_MAX: usize = 5;
 
 /// Size of a view up to which it is always sent whole, in bytes: about 100 shards.
 pub const WHOLE_VIEW_BYTES_MAX: usize = 16 << 10;
+
+/// How far a standby advances before its primary records that, in milliseconds: a twentieth of the history that is kept anyway,
+/// so that the cluster map seldom changes.
+pub const HOLD_RENEWAL_MS: u64 = 60_000;
+
+/// Age up to which a hold retains nothing that shards would not keep anyway, in milliseconds.
+pub const HOLD_HARMLESS_MS: u64 = 1_200_000;
+
+/// Longest wait for a standby to catch up before a switchover, in milliseconds. The primary accepts writes meanwhile.
+pub const SWITCHOVER_MS_MAX: u64 = 60_000;
+
+/// Longest pause of writes for a switchover, in milliseconds: the locks of a dead coordinator are gone after half of it, and
+/// requests with the default deadline outlast it.
+pub const FENCE_MS_MAX: u64 = 20_000;
+
+/// Lag from which a standby needs attention, in milliseconds: above the time by which a new control leader's record may trail it.
+pub const STANDBY_LAG_MS_MAX: u64 = 90_000;
+
+/// Most attempts to take a timestamp between two changes of the cluster map, in attempts. The standby asks again anyway.
+pub const CHECKPOINT_ATTEMPTS_MAX: u32 = 4;

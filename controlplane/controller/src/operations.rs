@@ -140,6 +140,16 @@ impl View<'_> {
             );
             operation.all += count(replicas.len());
             operation.done += count(replicas.len() - (steps.len() - before));
+            let range = group.as_shard().and_then(|shard| state.shards.range_of(shard));
+            if let Some((hold, range)) = state.site.hold.as_ref().zip(range) {
+                let is_erased = hold.erased_in(range).0 >= requested;
+                let is_stuck = hold.lapse.is_some() || hold.takeover.is_some();
+                let why = "the standby does not follow; have it follow, or run: phoenixmldb-cluster standby remove";
+                let waits_for = if is_stuck { why } else { "the standby has not erased its copy yet" }.to_owned();
+                steps.extend((!is_erased).then(|| Self::waiting(group, "standby", waits_for)));
+                operation.all += 1;
+                operation.done += u32::from(is_erased);
+            }
         }
         let kind = OperationKind::Erase.to_string();
         (!steps.is_empty()).then(|| with_steps(OperationView { id: kind.clone(), kind, ..operation }, steps))

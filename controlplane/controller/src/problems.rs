@@ -22,7 +22,7 @@ use std::time::Duration;
 const CAUSE: &str = "; ";
 
 /// All kinds of problems, for metrics.
-pub const KINDS: [&str; 12] = [
+pub const KINDS: [&str; 13] = [
     "copies",
     "members",
     "timestamps",
@@ -33,6 +33,7 @@ pub const KINDS: [&str; 12] = [
     "shard-size",
     "quorum",
     "data-loss",
+    "standby",
     "network",
     "process",
 ];

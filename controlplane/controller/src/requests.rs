@@ -20,6 +20,12 @@ impl Controller {
             ControlRequest::Purge(deletions) => {
                 self.propose(&Command::PurgeContainers { deletions, lacks_space: false, now_ms }).await?;
             }
+            ControlRequest::ChangeSite(era, change) => self.change_site(era, change).await?,
+            ControlRequest::Peer(request) => return self.answer_peer(*request).await.map(ControlResponse::Checkpoint),
+            ControlRequest::ConfirmErasure(requested) => {
+                self.confirm_leader().await?;
+                self.confirm_erasure(&requested)?;
+            }
             ControlRequest::RecordRepair(timeline) => {
                 self.propose(&Command::RecordRepair { timeline, now_ms }).await?;
             }

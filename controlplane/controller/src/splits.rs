@@ -110,7 +110,7 @@ impl Splitter<'_> {
     /// The shards that exceed `sharding.maxShardBytes`, the largest first, each with the bytes that a split can divide.
     /// `None`: most of it has one key, and the rest is within the limit.
     fn oversized(&self) -> Vec<(ShardId, Option<u64>)> {
-        let bytes_max = self.state.settings.max_shard_bytes;
+        let bytes_max = if self.state.site.standby.is_some() { 0 } else { self.state.settings.max_shard_bytes };
         let judge = |shard: ShardId| {
             let report =
                 self.leader_report(shard).filter(|report| bytes_max > 0 && report.retained_bytes > bytes_max)?;
@@ -168,6 +168,16 @@ impl Splitter<'_> {
                 goal: Some(goal),
                 reason,
                 now_ms,
+            });
+        }
+        // Each shard of a standby has to lie within one shard of its primary, and needs no other split.
+        if let Some(standby) = &self.state.site.standby {
+            return map.shards.iter().find_map(|shard| {
+                let within = standby.cuts.iter().filter(|cut| shard.range.first < **cut && **cut <= shard.range.last);
+                let cuts = Vec::from_iter(within.copied().take(SPLIT_CHILDREN_MAX as usize - 1));
+                let (into, reason) = (count(cuts.len() + 1), "the primary has these shards".to_owned());
+                let split = Command::BeginSplit { shard: shard.id, into, cuts, goal: None, reason, now_ms };
+                (into > 1 && can_begin(shard.id)).then_some(split)
             });
         }
         if now_ms < self.state.splitting.paused_until_ms {

@@ -546,7 +546,7 @@ impl Process {
             };
             scrape.boxed()
         });
-        let http: Router = routes(self.readiness.clone(), process, cluster);
+        let http: Router = routes(self.readiness.clone(), process, cluster).layer(axum::Extension(link.map()));
         let mut served = client.routes().prepare().into_axum_router();
         if !self.config.data_role {
             served = served.fallback(health::redirect_to_data_nodes(link.map()));

@@ -161,7 +161,11 @@ fn carry_out(access: &mut Access, change: &AccessChange, now_ms: u64) -> Result<
                 Ok(parsed) => parsed,
                 Err(error) => return refuse(AccessRefusal::BadGrant(error.to_string())),
             };
-            if name == roles::ANONYMOUS && parsed.iter().any(|grant| grant.permissions().has(Permission::Admin)) {
+            if name == roles::ANONYMOUS
+                && parsed.iter().any(|grant| {
+                    [Permission::Admin, Permission::Replicate].iter().any(|it| grant.permissions().has(*it))
+                })
+            {
                 return refuse(AccessRefusal::AnonymousAdmin);
             }
             let shown: Vec<String> = parsed.iter().map(ToString::to_string).collect();

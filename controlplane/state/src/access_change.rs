@@ -140,7 +140,7 @@ pub enum AccessRefusal {
     #[error("{0}")]
     BadGrant(String),
     /// Callers without a login have the role `anonymous`, which may not be the one to let others in.
-    #[error("the anonymous role cannot have the admin permission")]
+    #[error("the anonymous role cannot have the admin permission, or replicate")]
     AnonymousAdmin,
     /// Nobody could change users any more.
     #[error("this would leave no user who has the admin permission and can log in")]

@@ -45,7 +45,11 @@ fn change(state: &mut ClusterState, command: &Command, rules: Rules) -> Result<O
     if state.identity.is_none() && !matches!(command, Command::Form { .. }) {
         return Err(Refusal::NotFormed);
     }
+    if command.changes_definitions() {
+        state.check_writable()?;
+    }
     match command {
+        Command::ChangeSite { era, change, now_ms } => crate::standby::change(state, *era, change, *now_ms),
         Command::Form { cluster_id, incarnation, settings, now_ms } => {
             if let Some((known, life)) = &state.identity {
                 return if (known, life) == (cluster_id, incarnation) {

@@ -11,6 +11,7 @@ use crate::split_goal::SplitGoal;
 use phoenixmldb_types::generation::{BASELINE_GENERATION, Feature};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::Replica;
+use phoenixmldb_types::site::Site;
 use phoenixmldb_types::{
     Access, CallId, ClusterId, ClusterMap, ContainerId, ContainerName, Deletions, GroupId, MapContainer, MapNode,
     NodeName, RaftId, Security, Settings, ShardId, ShardMap, Split, Timestamp, UnfinishedRestore,
@@ -200,6 +201,9 @@ pub struct ClusterState {
     /// Users, roles and keys.
     #[serde(default, skip_serializing_if = "is_unset")]
     pub access: Arc<Access>,
+    /// Whether the cluster has a standby, or is one.
+    #[serde(default, skip_serializing_if = "Site::is_unset")]
+    pub site: Site,
     /// The highest generation of the commands so far. Every controller knows commands of this generation.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub generation: u32,
@@ -258,6 +262,7 @@ impl ClusterState {
             settings: self.settings.clone(),
             security: self.security.clone(),
             access: self.access.clone(),
+            site: Arc::new(self.site.clone()),
             generation: self.published_generation(),
         })
     }

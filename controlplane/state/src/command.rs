@@ -291,6 +291,8 @@ pub enum Command {
     UndeleteContainer { container: ContainerId, name: ContainerName, now_ms: u64 },
     /// Erases the deleted containers with these map versions for good.
     PurgeContainers { deletions: Vec<u64>, lacks_space: bool, now_ms: u64 },
+    /// Changes the role of the cluster towards another site, unless the era in which that was decided is over.
+    ChangeSite { era: u64, change: phoenixmldb_types::site_calls::SiteChange, now_ms: u64 },
 }
 
 /// A loss of commits, and how the affected groups continue.
@@ -417,6 +419,7 @@ impl Command {
             | Self::UndeleteContainer { .. }
             | Self::PurgeContainers { .. }
             | Self::AddLabels { .. }
+            | Self::ChangeSite { .. }
             | Self::ChangeAccess { .. } => None,
         }
     }

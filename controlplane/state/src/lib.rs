@@ -31,6 +31,7 @@
 //! | [`renames`] | commands that rename containers and release their previous names |
 //! | `deletions` | commands that delete, undelete and purge containers |
 //! | `recovery` | the state from which a control group restarts after losing its quorum |
+//! | `primary`, `standby` | commands about replication to another cluster, on either side |
 //! | `restores` | commands that mark the containers of an unfinished restore |
 //! | `access`, `access_change` | commands about users, roles and keys |
 //! | `balancing_mode` | whether that happens |
@@ -73,6 +74,7 @@ pub mod node_state;
 mod nodes;
 pub mod outcome;
 mod placing;
+mod primary;
 mod providers;
 mod recovery;
 pub mod refusal;
@@ -83,6 +85,7 @@ mod rules;
 pub mod settings;
 mod split_goal;
 mod splitting;
+mod standby;
 mod trusted_hosts;
 mod units;
 mod value_directories;

@@ -47,14 +47,18 @@ impl Recovery<'_> {
         if self.map.version > state.version {
             catch_up(&mut state, self.map, self.now_ms);
         }
-        let renamed_containers = self.keep_unlisted_containers(&mut state)?;
+        // The numbers of a standby's containers are the primary's, which also has their definitions.
+        let is_primary = state.site.standby.is_none();
+        let renamed_containers = if is_primary { self.keep_unlisted_containers(&mut state)? } else { Vec::new() };
         state.shards.recovered_from = Some(state.version);
         state.version += RECOVERY_LEAP_MIN;
         if Rules::of(&state).retains_deletions() {
             // A shard may have heard of a deletion that no surviving map has.
             state.deleted.revision = state.version;
         }
-        state.next_container += RECOVERY_LEAP_MIN;
+        if is_primary {
+            state.next_container += RECOVERY_LEAP_MIN;
+        }
         state.splitting.request = None;
         renew_epochs(&mut state.shards);
         self.give_up_lost_disks(&mut state);
@@ -140,6 +144,7 @@ fn catch_up(state: &mut ClusterState, map: &ClusterMap, now_ms: u64) {
         settings,
         security,
         access,
+        site,
         generation,
     } = map.clone();
     // A map does not have the names of removed disks.
@@ -166,6 +171,7 @@ fn catch_up(state: &mut ClusterState, map: &ClusterMap, now_ms: u64) {
     state.settings = settings;
     state.security = security;
     state.access = access;
+    state.site = std::sync::Arc::unwrap_or_clone(site);
     state.generation = state.generation.max(generation);
     state.index_generation = state.index_generation.max(generation);
     state.version = version;

@@ -103,6 +103,16 @@ pub enum Refusal {
     BadSplit(String),
     #[error("another split is running")]
     SplitRunning,
+    /// With the address of the primary.
+    #[error("this cluster is a standby, and takes its containers, indexes and users from its primary at {0}")]
+    Standby(String),
+    #[error("the cluster is handing the role of the primary to its standby")]
+    Fenced,
+    #[error("this cluster has containers or a standby of its own, and only an empty cluster can become a standby")]
+    NotEmpty,
+    /// A rule about the roles of two clusters.
+    #[error("{why}")]
+    Site { why: String, help: String },
 }
 
 impl Refusal {
@@ -120,6 +130,9 @@ impl Refusal {
             Self::IndexExists { .. } => Code::IndexExists,
             Self::IndexNotFound { .. } => Code::IndexNotFound,
             Self::TooMany { .. } => Code::TooLarge,
+            Self::Standby(_) => Code::Standby,
+            Self::Fenced => Code::Overloaded,
+            Self::NotEmpty | Self::Site { .. } => Code::Refused,
             Self::Access(refusal) => refusal.code(),
             Self::Formed(_)
             | Self::NodeInUse { .. }
@@ -176,6 +189,13 @@ impl Refusal {
             Self::RestoreUnfinished(_) => "finish the restore first: repeat its command".to_owned(),
             Self::BadSplit(_) => "phoenixmldb-cluster shards".to_owned(),
             Self::SplitRunning => "wait for it with: phoenixmldb-cluster ops wait split".to_owned(),
+            Self::Standby(primary) => format!("send the request to the primary: --endpoint {primary}"),
+            Self::Fenced => "retry shortly".to_owned(),
+            Self::NotEmpty => {
+                "check --endpoint, which must name the standby; start a new cluster, or delete and purge its containers"
+                    .to_owned()
+            }
+            Self::Site { help, .. } => help.clone(),
             Self::NoAuthority => AWAIT_AUTHORITY.to_owned(),
             Self::MutualTlsStays => {
                 "to readmit a node that has lost its certificate: phoenixmldb-cluster token --for NODE".to_owned()

@@ -64,6 +64,7 @@ const CHECKS: &[Check] = &[
         reported(known, "timestamps")
     }),
     check("data-loss", "documents with a shard key may not be found by name", |known| reported(known, "data-loss")),
+    check("standby", "the loss of the primary's site would lose more writes", |known| reported(known, "standby")),
     check("content", "the same read can return different results", |known| reported(known, CONTENT)),
     check(
         CORRUPTION,
@@ -109,6 +110,7 @@ const CHECKS: &[Check] = &[
 const KINDS: &[&str] = &[
     QUORUM,
     "data-loss",
+    "standby",
     "timestamps",
     "members",
     "disk",

@@ -54,7 +54,7 @@ pub use findings::{Finding, Known, findings};
 pub use health::{Health, balanced, headline, health, healthy};
 pub use node_page::NodePage;
 pub use survival::Survival;
-pub use text::{details, render, trusted_hosts};
+pub use text::{details, render, standby_line, trusted_hosts};
 
 /// The snapshot, and what follows from it.
 #[derive(Serialize)]

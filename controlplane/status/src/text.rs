@@ -70,6 +70,15 @@ fn leader_line(cluster: &ClusterSnapshot) -> String {
     }
 }
 
+/// `Standby: cluster dr at b1:5432, following, 0.6 s behind`
+#[must_use]
+pub fn standby_line(standby: &phoenixmldb_proto::admin::StandbyView) -> String {
+    let title = if standby.role == "standby" { "Standby of" } else { "Standby" };
+    let behind = |ms| if ms < 60_000 { format!("{:.1} s", ms as f64 / 1e3) } else { crate::format::span(ms) };
+    let lag = standby.lag_ms.map(|ms| format!(", {} behind", behind(ms))).unwrap_or_default();
+    format!("{title}: cluster {} at {}, {}{lag}", standby.other_cluster, standby.other_address, standby.state)
+}
+
 /// The state of an unfinished upgrade.
 fn upgrade_line(cluster: &ClusterSnapshot) -> Option<String> {
     let upgrade = cluster.upgrade.as_ref()?;
@@ -109,6 +118,7 @@ pub fn render(cluster: &ClusterSnapshot) -> String {
         line(format!("Splitting: {}", parts.join("; ").trim_end_matches("; ")));
     }
     upgrade_line(cluster).into_iter().for_each(&mut line);
+    cluster.standby.iter().for_each(|standby| line(standby_line(standby)));
     if let Some(security) = cluster.security_details.as_ref().filter(|security| !security.trusted_hosts.is_empty()) {
         line(format!("Trusted hosts: {}", trusted_hosts(security)));
     }

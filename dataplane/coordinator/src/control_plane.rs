@@ -25,10 +25,12 @@ impl dyn ControlPlane {
     ) -> Result<(MapContainer, bool), CoordinatorError> {
         match self.call(ControlRequest::container(name, change, call_id)).await? {
             ControlResponse::Container(container, is_changed) => Ok((*container, is_changed)),
-            other @ (ControlResponse::Done | ControlResponse::Deleted(_)) => Err(CoordinatorError::Internal {
-                what: "changing a container",
-                reason: format!("unexpected response {other:?}"),
-            }),
+            other @ (ControlResponse::Done | ControlResponse::Deleted(_) | ControlResponse::Checkpoint(_)) => {
+                Err(CoordinatorError::Internal {
+                    what: "changing a container",
+                    reason: format!("unexpected response {other:?}"),
+                })
+            }
         }
     }
 }

@@ -358,6 +358,7 @@ impl Coordinator {
         if let Ok(container) = self.usable_container(&map, name) {
             return Ok(container);
         }
+        self.safe_time()?;
         let confirmed = self.confirm_map(name).await;
         // Even after a failure, the container may have arrived with a map from elsewhere.
         self.usable_container(&*self.shared.router.map()?, name).map_err(|missing| confirmed.err().unwrap_or(missing))
@@ -400,6 +401,10 @@ impl Coordinator {
 
     /// Checks what the request needs on a container, whether there is such a container or not.
     pub fn check_container(&self, name: &ContainerName) -> Result<(), CoordinatorError> {
+        // First, because a standby may not know the container yet.
+        if [Permission::Put, Permission::Delete, Permission::Container].iter().any(|it| self.call.needed.has(*it)) {
+            self.check_primary()?;
+        }
         match self.call.sees(name.as_str())? {
             // Changing a container affects documents of every label.
             true if self.call.needed.has(Permission::Container) => {

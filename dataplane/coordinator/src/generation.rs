@@ -21,6 +21,9 @@ impl Coordinator {
 
     /// Fails unless every replica can apply the command. Every command passes here before it is sent.
     pub(crate) fn check_generation(&self, command: &ShardCommand) -> Result<(), CoordinatorError> {
+        if !matches!(command, ShardCommand::Split(_)) {
+            self.check_primary()?;
+        }
         if self.router().map()?.generation >= GENERATION {
             return Ok(());
         }

@@ -62,6 +62,7 @@ mod rules;
 pub mod shards;
 mod snapshot_pins;
 mod snapshots;
+mod standby;
 pub mod transactions;
 mod validator_threads;
 pub mod value_directories;

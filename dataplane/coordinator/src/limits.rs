@@ -351,3 +351,7 @@ pub const NARROW_STALE_ATTEMPTS_MAX: usize = 3;
 /// Most documents that may have been deleted or moved since the time at which a restricted caller reads a container with a shard key.
 /// Each costs two reads, and every shard is sent their names.
 pub const DEPARTED_DOCUMENTS_MAX: usize = 100_000;
+
+/// For how long after a switchover the former primary tells clients to wait, in milliseconds: a load balancer needs a few health
+/// checks to notice.
+pub const ROLE_CHANGE_MS: u64 = 15_000;

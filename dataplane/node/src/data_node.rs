@@ -14,7 +14,7 @@ use crate::oracle_search::OracleSearch;
 use crate::replicas::{Replicas, ReplicasConfig};
 use crate::rpc::{
     Admission, ChangeRpc, ContainerRpc, DeletionRpc, DocumentRpc, ForwardedRpc, ForwardingRpc, IndexRpc, QueryRpc,
-    RestoreRpc, RuleRpc, SeedRpc, ShardRpc, TransactionRpc,
+    RestoreRpc, RuleRpc, SeedRpc, ShardRpc, StandbyRpc, TransactionRpc,
 };
 use crate::scrub::comparison::{Comparer, ComparisonLog};
 use crate::scrub::driver::Scrubber;
@@ -35,6 +35,7 @@ use phoenixmldb_proto::v1::index_service_server::IndexServiceServer;
 use phoenixmldb_proto::v1::query_service_server::QueryServiceServer;
 use phoenixmldb_proto::v1::restore_service_server::RestoreServiceServer;
 use phoenixmldb_proto::v1::rule_service_server::RuleServiceServer;
+use phoenixmldb_proto::v1::standby_service_server::StandbyServiceServer;
 use phoenixmldb_proto::v1::transaction_service_server::TransactionServiceServer;
 use phoenixmldb_query::{QueryCoordinator, SpillSpace};
 use phoenixmldb_raft::host::{anonymous_bytes, memory_bytes, refresh_memory_bytes};
@@ -257,6 +258,12 @@ impl DataNode {
         Ok(())
     }
 
+    /// Sets how the node reaches another cluster. Call it once, before the node serves requests.
+    pub fn set_site_dialer(&self, dial: crate::standby::remote::SiteDialer) {
+        // A second call would set the same dialer.
+        drop(self.replicas.sites.dial.set(dial));
+    }
+
     /// For the simulation, whose scenarios script single steps of a protocol, and whose invariants read the replicas.
     #[must_use]
     pub fn internals(&self) -> Internals {
@@ -317,6 +324,9 @@ impl DataNode {
             self.counters.clone(),
         );
         routes.add_service(RestoreServiceServer::new(restore).max_decoding_message_size(MESSAGE_BYTES_MAX));
+        let standby =
+            StandbyRpc { coordinator: Coordinator::clone(&self.coordinator), replicas: self.replicas.clone() };
+        routes.add_service(StandbyServiceServer::new(standby));
         routes.add_service(IndexServiceServer::from_arc(indexes));
         routes.add_service(
             QueryServiceServer::from_arc(queries)

@@ -139,6 +139,9 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         CoordinatorError::WrongEpoch { shard, epoch } => public.with("shard", shard).with("epoch", epoch),
         CoordinatorError::ShardSplit { shard, .. } => public.with("shard", shard),
         CoordinatorError::NotAdmitted { retry_after_ms, .. } => public.with("retry_after_ms", retry_after_ms),
+        CoordinatorError::Standby { primary, is_changing } => {
+            public.with("primary_address", primary).with("changing", is_changing)
+        }
         CoordinatorError::Denied(denied) => public.with("needs", denied.grant()),
         // The message says everything.
         CoordinatorError::Name(_)

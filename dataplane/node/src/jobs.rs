@@ -18,7 +18,7 @@ use crate::replicas::oracle_placement::OraclePlacement;
 use phoenixmldb_coordinator::ControlPlane;
 use phoenixmldb_engine::Engine;
 use phoenixmldb_raft::Groups;
-use phoenixmldb_runtime::jobs::{Job, Schedule};
+use phoenixmldb_runtime::jobs::{Failure, Job, Next, Schedule};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -40,6 +40,26 @@ pub(crate) struct JobRow {
     pub(crate) schedule: Schedule,
     /// Called again after a panic.
     create: fn(JobContext) -> Box<dyn Job>,
+    /// The job changes documents or definitions, which a standby takes from its primary.
+    needs_primary: bool,
+}
+
+/// A job that rests while the cluster accepts no writes. It starts anew afterwards, because the documents may be others.
+struct OnPrimary {
+    context: JobContext,
+    create: fn(JobContext) -> Box<dyn Job>,
+    job: Option<Box<dyn Job>>,
+}
+
+#[phoenixmldb_types::boxed]
+impl Job for OnPrimary {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        if self.context.replicas.map().is_some_and(|map| !map.site.is_writable()) {
+            self.job = None;
+            return Ok(Next::Later);
+        }
+        self.job.get_or_insert_with(|| (self.create)(self.context.clone())).step().await
+    }
 }
 
 const fn row(
@@ -48,13 +68,13 @@ const fn row(
     retry_ms: RangeInclusive<u64>,
     create: fn(JobContext) -> Box<dyn Job>,
 ) -> JobRow {
-    JobRow { schedule: Schedule { name, period_ms, retry_ms }, create }
+    JobRow { schedule: Schedule { name, period_ms, retry_ms }, create, needs_primary: false }
 }
 
 const NO_PAUSE: RangeInclusive<u64> = 0..=0;
 const DISK_PAUSE: RangeInclusive<u64> = RECLAIM_RETRY_MS..=RECLAIM_RETRY_MS;
 
-pub(crate) static JOBS: [JobRow; 11] = [
+pub(crate) static JOBS: [JobRow; 12] = [
     row("document counts", COUNT_INTERVAL_MS_MIN / 2, NO_PAUSE, |on| {
         Box::new(Counting { counts: on.counts, replicas: on.replicas })
     }),
@@ -70,18 +90,32 @@ pub(crate) static JOBS: [JobRow; 11] = [
     }),
     row("automatic indexes", INDEX_REVIEW_INTERVAL_MS, NO_PAUSE, |on| {
         Box::new(IndexReview { indexes: on.automatic, replicas: on.replicas, control: on.control })
-    }),
-    row("expiry", RESOLVED_INTERVAL_MS, NO_PAUSE, |on| Box::new(Expiry::new(on.replicas))),
-    row("loss repair", RESOLVED_INTERVAL_MS, 0..=LOSS_REPAIR_PAUSE_MS_MAX, |on| Box::new(LossRepair::new(on.replicas))),
-    row("deleted containers", RESOLVED_INTERVAL_MS, NO_PAUSE, |on| Box::new(DeletionPurge::new(on.replicas))),
-    row("value directories", RESOLVED_INTERVAL_MS, NO_PAUSE, |on| Box::new(DirectoryBuilds::new(on.replicas))),
+    })
+    .on_primary(),
+    row("expiry", RESOLVED_INTERVAL_MS, NO_PAUSE, |on| Box::new(Expiry::new(on.replicas))).on_primary(),
+    row("loss repair", RESOLVED_INTERVAL_MS, 0..=LOSS_REPAIR_PAUSE_MS_MAX, |on| Box::new(LossRepair::new(on.replicas)))
+        .on_primary(),
+    row("deleted containers", RESOLVED_INTERVAL_MS, NO_PAUSE, |on| Box::new(DeletionPurge::new(on.replicas)))
+        .on_primary(),
+    row("value directories", RESOLVED_INTERVAL_MS, NO_PAUSE, |on| Box::new(DirectoryBuilds::new(on.replicas)))
+        .on_primary(),
     row("oracle placement", RESOLVED_INTERVAL_MS, NO_PAUSE, |on| Box::new(OraclePlacement::new(on.replicas))),
+    row("standby", RESOLVED_INTERVAL_MS, NO_PAUSE, |on| Box::new(crate::standby::driver::Driver::new(on.replicas))),
 ];
 
 impl JobRow {
+    const fn on_primary(mut self) -> Self {
+        self.needs_primary = true;
+        self
+    }
+
     pub(crate) async fn run(&self, context: JobContext) {
         let replicas = context.replicas.clone();
         let ticker = replicas.ticker();
-        replicas.jobs.run(&self.schedule, move |period_ms| ticker.next(period_ms), (self.create)(context)).await;
+        let job: Box<dyn Job> = match self.needs_primary {
+            true => Box::new(OnPrimary { context, create: self.create, job: None }),
+            false => (self.create)(context),
+        };
+        replicas.jobs.run(&self.schedule, move |period_ms| ticker.next(period_ms), job).await;
     }
 }

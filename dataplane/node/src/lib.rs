@@ -59,6 +59,7 @@ mod scrub;
 mod seed;
 mod snapshot;
 mod split;
+mod standby;
 mod statistics;
 pub mod timestamps;
 mod transactions;

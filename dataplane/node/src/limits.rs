@@ -626,3 +626,48 @@ pub const FORWARDED_CODE_BYTES_MAX: usize = 256 << 10;
 
 /// Size below which the block cache is not shrunk, in bytes: every read needs the indexes and filters in it.
 pub const BLOCK_CACHE_KEPT_BYTES_MIN: u64 = 64 << 20;
+
+/// Time from one round of a standby to the next, in milliseconds. Its lag is between one round trip and this much more, and each
+/// round costs the primary a read on every shard.
+pub const STANDBY_ROUND_MS: u64 = 500;
+
+/// Shards that pull at the same time, in shards: each holds two pages in memory, on both sites.
+pub const STANDBY_FAN_OUT_MAX: usize = 32;
+
+/// How long a shard pulls before it reports to the driver, in milliseconds. Users and revocations are copied in between.
+pub const PULL_SLICE_MS: u64 = 2_000;
+
+/// How long a shard drains or reverts before it reports to the driver, in milliseconds.
+pub const ROLE_WAIT_MS_MAX: u64 = 2_000;
+
+/// Longest wait of the driver for one shard, in milliseconds: a slice, and calls to two addresses that hang.
+pub const STANDBY_STEP_MS_MAX: u64 = PULL_SLICE_MS + 2 * SITE_CALL_MS_MAX + 3_000;
+
+/// Longest call to the other cluster, in milliseconds: it outlasts an election there, and carries a page of every shard over a
+/// link of 20 megabits per second.
+pub const SITE_CALL_MS_MAX: u64 = 10_000;
+
+/// For how long an address of the other cluster that has failed is tried last, in milliseconds.
+pub const SITE_ADDRESS_REST_MS: u64 = 30_000;
+
+/// Most connections to other clusters that a node keeps, in connections: several times the addresses of one.
+pub const SITE_CHANNELS_MAX: usize = 256;
+
+/// How long an export waits for the locks below its timestamp, in milliseconds. A commit holds them for a few round trips.
+pub const EXPORT_LOCK_WAIT_MS_MAX: u64 = 1_000;
+
+/// Time between two looks at those locks, in milliseconds.
+pub const EXPORT_LOCK_POLL_MS: u64 = 10;
+
+/// Longest round after which a standby is ready for a switchover, in milliseconds. Writes pause for about two such rounds.
+pub const SWITCHOVER_ROUND_MS_MAX: u64 = 3_000;
+
+/// Pause between two rounds during a switchover, in milliseconds.
+pub const SWITCHOVER_POLL_MS: u64 = 50;
+
+/// How long rounds have to fail before operators are told why, in milliseconds: longer than an election.
+pub const TROUBLE_INTERVAL_MS: u64 = 3_000;
+
+/// Time between the attempts of a promoted cluster to reach the former primary, in milliseconds. That one may accept writes for
+/// as long after its return.
+pub const DEPOSE_INTERVAL_MS: u64 = 1_000;

@@ -7,12 +7,13 @@ use crate::error::storage_fault;
 use crate::scrub::views::HeldViews;
 use crate::snapshot::{OutgoingSnapshot, SnapshotInstaller};
 use bytes::Bytes;
-use phoenixmldb_executor::StateChanges;
+use phoenixmldb_executor::{RunningInstall, StateChanges};
 use phoenixmldb_raft::{CommittedEntry, ReplicatedState, SnapshotReader, StateFault, blocking};
 use phoenixmldb_runtime::blocking::run_at_process_priority;
 use phoenixmldb_shard::age::Gaps;
 use phoenixmldb_shard::oracle::OracleState;
 use phoenixmldb_shard::split::{Item, SplitCommand};
+use phoenixmldb_shard::standby::StandbyCommand;
 use phoenixmldb_shard::txn::{TxnCommand, participant};
 use phoenixmldb_shard::{ShardCommand, apply, meta};
 use phoenixmldb_store::keyspace::{self, MetaTag};
@@ -95,6 +96,9 @@ enum Cost {
 #[deny(clippy::wildcard_enum_match_arm)]
 fn cost(view: &dyn Snapshot, shard: ShardId, command: &ShardCommand) -> Result<Cost, KvError> {
     Ok(match command {
+        ShardCommand::Standby(_, StandbyCommand::Maintain(command)) => cost(view, shard, command)?,
+        ShardCommand::Standby(_, StandbyCommand::Import(import)) if import.1.items() == 0 => Cost::Fast,
+        ShardCommand::Standby(..) => Cost::Large,
         ShardCommand::Transaction(step) if participant::is_large(view, shard, step)? => Cost::Large,
         ShardCommand::Split(SplitCommand::Import(import)) if !import.is_urgent => Cost::Large,
         ShardCommand::IndexDocuments(_) | ShardCommand::UpdateSegments(_) | ShardCommand::Columns(_) => Cost::Large,
@@ -162,6 +166,7 @@ impl ReplicatedState for ShardMachine {
         let mut replies = Vec::with_capacity(entries.len());
         let mut has_large_step = false;
         let mut purged = Vec::new();
+        let mut is_reverted = false;
         for entry in entries {
             let command = ShardCommand::from_bytes(&entry.command).map_err(&broken)?;
             if matches!(command, ShardCommand::Compare) {
@@ -174,7 +179,9 @@ impl ReplicatedState for ShardMachine {
             {
                 blocking(|| crash_point::reach(&format!("applying-{}", step.verb())));
             }
-            if let ShardCommand::Purge(purge) = &command {
+            is_reverted |=
+                matches!(command, ShardCommand::Standby(_, StandbyCommand::Follow(_) | StandbyCommand::Revert));
+            if let ShardCommand::Purge(purge) = command.unwrapped() {
                 purged.extend(blocking(|| purge.erased(&overlay, self.shard)).map_err(&broken)?);
             }
             if let ShardCommand::Split(SplitCommand::Import(import)) = &command {
@@ -196,7 +203,13 @@ impl ReplicatedState for ShardMachine {
         overlay.put(Cf::Meta, self.position_key(), position.to_vec());
         let batch = overlay.into_batch();
         drop(view);
-        if purged.is_empty() {
+        if is_reverted {
+            // To readers and caches, a state that has lost versions is another state.
+            let running = RunningInstall::begin(&self.installer.changes);
+            aside(|| self.write(batch)).map_err(&broken)?;
+            drop(running);
+            self.start_recording()?;
+        } else if purged.is_empty() {
             let written = if has_large_step { aside(|| self.write(batch)) } else { self.write(batch) };
             written.map_err(&broken)?;
         } else {

@@ -46,7 +46,11 @@ impl Migrations {
     /// Like all work that spans the shards, this falls to the leader of the timestamp oracle.
     async fn rebuild_indexes(&self, map: &ClusterMap) -> Result<bool, Failure> {
         // An index that is begun before the upgrade is finalized would be outdated too.
-        if map.generation < GENERATION || !self.replicas.leads_oracle() || self.replicas.is_disk_full() {
+        if map.generation < GENERATION
+            || !map.site.is_writable()
+            || !self.replicas.leads_oracle()
+            || self.replicas.is_disk_full()
+        {
             return Ok(false);
         }
         let mut outcome = Ok(false);

@@ -112,6 +112,7 @@ fn map() -> ClusterMap {
         removed: [].into(),
         settings: Settings::default(),
         security: Default::default(),
+        site: Default::default(),
         access: Arc::default(),
         restores: Default::default(),
         deleted: Default::default(),

@@ -304,6 +304,12 @@ pub enum CoordinatorError {
     /// The disks of a shard are full.
     #[error("{why}")]
     ReadOnly { why: String },
+    #[error("this cluster is a standby, which serves only stale reads; its primary is at {primary}")]
+    Standby {
+        primary: String,
+        /// The roles have just changed, so the address that the client uses may soon lead to the primary.
+        is_changing: bool,
+    },
     /// The control plane refused the request.
     #[error("{message}")]
     Control { code: Code, message: String, help: String },
@@ -509,6 +515,7 @@ impl CoordinatorError {
             Self::Overloaded { .. } | Self::NotAdmitted { .. } => Code::Overloaded,
             Self::ShuttingDown => Code::ShuttingDown,
             Self::ReadOnly { .. } => Code::ReadOnly,
+            Self::Standby { .. } => Code::Standby,
             Self::Control { code, .. } | Self::Cursor { code, .. } => *code,
             Self::Internal { .. } => Code::Internal,
         }
@@ -614,6 +621,9 @@ impl CoordinatorError {
                 return format!("retry in {retry_after_ms} ms; to see the load: phoenixmldb-cluster queries --top");
             }
             Self::ReadOnly { .. } => "free up space on the disk, or enlarge it: phoenixmldb-cluster status",
+            Self::Standby { primary, .. } => {
+                return format!("connect to {primary}, or list both clusters");
+            }
             Self::Deadline { .. } => "increase --timeout or the deadline of the call",
             Self::ShuttingDown => "begin the transaction on another node, or after this one has restarted",
             Self::DistortedTime { .. } => {

@@ -297,6 +297,7 @@ fn map() -> ClusterMap {
         removed: [].into(),
         settings: Default::default(),
         security: Default::default(),
+        site: Default::default(),
         access: Arc::default(),
         restores: Default::default(),
         deleted: Default::default(),

@@ -152,6 +152,9 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         on_fatal,
     };
     let node = DataNode::start(node_config, environment);
+    node.set_site_dialer(Box::new(|address, authorities| {
+        phoenixmldb_client::site_channel(address, authorities).map(Into::into)
+    }));
     node.start_process_threads(release_freed_memory).map_err(storage_error)?;
     let (metrics, load) = (node.metrics().clone(), node.metrics().clone());
     let probe = Arc::new(move || {

@@ -15,6 +15,7 @@ use crate::safe_point;
 use crate::schema_fence;
 use crate::session;
 use crate::split::{self, SplitState};
+use crate::standby::{self, Role};
 use crate::txn::{lock, participant};
 use crate::uploads;
 use crate::value_directories;
@@ -31,10 +32,24 @@ use std::collections::BTreeSet;
 /// A write that breaks a rule is refused, and the refusal is an [`Outcome`]. An error means that the state is damaged:
 /// the replica has to stop.
 pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) -> Result<Outcome, KvError> {
+    carry_out(overlay, shard, command, Role::load(overlay, shard)?)
+}
+
+/// As [`apply`], as if the shard had this role.
+pub(crate) fn carry_out(
+    overlay: &mut Overlay<'_>,
+    shard: ShardId,
+    command: &ShardCommand,
+    role: Role,
+) -> Result<Outcome, KvError> {
     if let Some(outcome) = SplitState::load(overlay, shard)?.and_then(|state| outcome_during_split(&state, command)) {
         return Ok(outcome);
     }
+    if standby::refuses(role, command) {
+        return Ok(Outcome::Refused(Refusal::Role));
+    }
     match command {
+        ShardCommand::Standby(era, step) => standby::apply(overlay, shard, *era, step),
         ShardCommand::Split(step) => split::apply(overlay, shard, step),
         ShardCommand::Write { epoch, container, commit_ts, session, ops } => {
             let write = Write { epoch: *epoch, container: *container, commit_ts: *commit_ts, ops };

@@ -14,6 +14,7 @@ use crate::outcome::Outcome;
 use crate::purge::Purge;
 use crate::retention::ContainerRetention;
 use crate::split::SplitCommand;
+use crate::standby::StandbyCommand;
 use crate::txn::command::TxnCommand;
 use crate::txn::reservation::ReservationCommand;
 use crate::uploads::UploadCommand;
@@ -103,6 +104,8 @@ pub enum ShardCommand {
     /// Removes all entries of the value directory with this number, which nobody reads or writes any more. A shard that is being
     /// split refuses, because its children would keep what they have copied.
     RemoveDirectory { container: ContainerId, number: u64 },
+    /// One step of replication between clusters, with its era.
+    Standby(u64, StandbyCommand),
 }
 
 impl ShardCommand {
@@ -113,6 +116,12 @@ impl ShardCommand {
             0 => Self::RetainContainers { below: list.below, live: list.stored },
             _ => Self::SetContainers(list),
         }
+    }
+
+    /// The command that a [`StandbyCommand::Maintain`] carries, or else this one.
+    #[must_use]
+    pub fn unwrapped(&self) -> &Self {
+        if let Self::Standby(_, StandbyCommand::Maintain(command)) = self { command } else { self }
     }
 
     /// Whether these bytes are a [`ShardCommand::Compare`], without decoding any other command.
@@ -165,6 +174,7 @@ impl ShardCommand {
             Self::SetRetention(retention) => retention.write(writer.u8(16)).finish(),
             Self::OpenHistory { container, floor } => writer.u8(25).u64(container.0).u64(floor.0).finish(),
             Self::RemoveDirectory { container, number } => writer.u8(26).u64(container.0).u64(*number).finish(),
+            Self::Standby(era, step) => step.write(writer.u8(27).u64(*era)).finish(),
             Self::Compare => writer.u8(17).finish(),
             Self::SetContainers(list) => list.write(writer.u8(19)).finish(),
             Self::Purge(purge) => purge.write(writer.u8(20)).finish(),
@@ -230,6 +240,7 @@ impl ShardCommand {
             15 => Self::Split(SplitCommand::read(&mut reader)?),
             16 => Self::SetRetention(ContainerRetention::read(&mut reader)?),
             17 => Self::Compare,
+            27 => Self::Standby(reader.u64()?, StandbyCommand::read(&mut reader)?),
             18 => Self::FenceSchemas {
                 container: ContainerId(reader.u64()?),
                 revision: reader.u64()?,

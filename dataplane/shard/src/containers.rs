@@ -206,6 +206,24 @@ pub(crate) fn retain(
     Ok(())
 }
 
+/// Removes all other containers, and forgets which were deleted, because the numbers are those of another cluster from now on.
+pub(crate) fn keep_only(
+    overlay: &mut Overlay<'_>,
+    shard: ShardId,
+    kept: &BTreeSet<ContainerId>,
+) -> Result<(), KvError> {
+    let list = bound_key(shard)..keyspace::meta(shard, MetaTag::Indexes);
+    overlay.delete_range(Cf::Meta, list.clone());
+    retain(overlay, shard, ContainerId(u64::MAX), kept)?;
+    // Segments can outlive the last document, and must not be taken for those of a new copy.
+    for container in mvcc::containers(overlay, shard, Cf::Index)?.into_iter().filter(|id| !kept.contains(&id.base())) {
+        overlay.delete_range(Cf::Index, keyspace::container_range(shard, container));
+    }
+    overlay.delete_range(Cf::Meta, list);
+    overlay.delete(Cf::Meta, keyspace::meta(shard, MetaTag::Deletions));
+    Ok(())
+}
+
 /// Forgets the indexes, columns, retention and schema fences of containers that the shard no longer serves.
 fn forget_settings(overlay: &mut Overlay<'_>, shard: ShardId) -> Result<(), KvError> {
     let ranges = [

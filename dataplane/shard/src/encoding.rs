@@ -44,3 +44,17 @@ pub(crate) fn read_list<T>(
     let count = reader.length()?;
     (0..count).map(|_| item(reader)).collect()
 }
+
+pub(crate) fn write_option<T>(writer: Writer, value: Option<&T>, write: impl FnOnce(&T, Writer) -> Writer) -> Writer {
+    match value {
+        None => writer.u8(0),
+        Some(value) => write(value, writer.u8(1)),
+    }
+}
+
+pub(crate) fn read_option<T>(
+    reader: &mut Reader<'_>,
+    read: impl FnOnce(&mut Reader<'_>) -> Result<T, KvError>,
+) -> Result<Option<T>, KvError> {
+    if reader.u8()? == 0 { Ok(None) } else { read(reader).map(Some) }
+}

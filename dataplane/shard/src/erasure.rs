@@ -62,7 +62,11 @@ impl Erasure {
         let Some(value) = view.get(Cf::Meta, &keyspace::meta(shard, MetaTag::Erasure))? else {
             return Ok(Self::default());
         };
-        let mut reader = Reader::new("erasure", &value);
+        Self::decode(&value)
+    }
+
+    pub(crate) fn decode(value: &[u8]) -> Result<Self, KvError> {
+        let mut reader = Reader::new("erasure", value);
         reader.version(FORMAT)?;
         let requested = Timestamp(reader.u64()?);
         let settled = Timestamp(reader.u64()?);
@@ -83,7 +87,7 @@ impl Erasure {
         (self.requested > Timestamp::ZERO).then(|| Self { settled: Timestamp::ZERO, ..self }.encode())
     }
 
-    fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let writer = Writer::new().u8(FORMAT).u64(self.requested.0).u64(self.settled.0).u64(self.forgotten.0);
         let writer = writer.varint(self.containers.len() as u64);
         let writer = self.containers.iter().fold(writer, |writer, (container, at)| writer.u64(container.0).u64(at.0));
@@ -97,6 +101,25 @@ impl Erasure {
             return Extent::Everywhere;
         }
         Extent::Containers(self.containers.iter().filter(|(_, at)| **at > done).map(|(id, _)| *id).collect())
+    }
+
+    /// Requests the erasure of what a standby has purged like its primary.
+    pub(crate) fn repeat(
+        overlay: &mut Overlay<'_>,
+        shard: ShardId,
+        extent: &Extent,
+        at: Timestamp,
+    ) -> Result<(), KvError> {
+        let mut erasure = Self::load(overlay, shard)?;
+        match extent {
+            Extent::Containers(containers) => containers.iter().for_each(|container| erasure.request(*container, at)),
+            Extent::Everywhere => {
+                erasure.request(DROPPED_CONTAINERS, at);
+                erasure.forgotten = erasure.requested;
+            }
+        }
+        overlay.put(Cf::Meta, keyspace::meta(shard, MetaTag::Erasure), erasure.encode());
+        Ok(())
     }
 
     fn request(&mut self, container: ContainerId, at: Timestamp) {

@@ -13,6 +13,7 @@ impl ShardCommand {
     #[deny(clippy::wildcard_enum_match_arm)]
     pub fn feature(&self) -> Option<Feature> {
         match self {
+            Self::Standby(..) => Some(Feature::Standby),
             Self::OpenHistory { .. } => Some(Feature::WholeBackups),
             Self::Write { ops, .. } if ops.iter().any(|op| matches!(op.precondition, Precondition::Restored(_))) => {
                 Some(Feature::WholeBackups)

@@ -27,6 +27,7 @@
 //! | [`oracle`] | the oracle, which gives out timestamps |
 //! | [`snapshot`] | copies a shard to another replica |
 //! | [`split`] | hands a shard's state over to new, smaller shards |
+//! | [`standby`] | copies a shard to another cluster, and hands the role of the primary over |
 //! | [`meta`] | timestamps and hash range of the shard itself |
 //! | `encoding` | fields that several encodings share |
 //! | `migrations` | what the logs and records of earlier releases lack |
@@ -66,6 +67,7 @@ pub mod schema_fence;
 pub mod session;
 pub mod snapshot;
 pub mod split;
+pub mod standby;
 pub mod stored_result;
 pub mod txn;
 pub mod uploads;

@@ -112,3 +112,13 @@ pub const ERASED_CONTAINERS_MAX: usize = 64;
 
 /// Stored outcomes that one step of an erasure looks at, in outcomes. It bounds the log entry that drops their results.
 pub const SEARCHED_OUTCOMES_MAX: usize = 4_096;
+
+/// Size at which a page for a standby ends, in bytes: with 16 shards and 50 ms between the sites, more than a gigabit per second.
+pub const STANDBY_PAGE_BYTES: usize = 512 * 1024;
+
+/// Most keys that one page for a standby, or one step of a revert, looks at, in keys: some tens of milliseconds.
+pub const STANDBY_PAGE_KEYS_MAX: usize = 65_536;
+
+/// How long before the last copy of the sessions one may have been used and still be copied again, in milliseconds. A delegation is
+/// stored some time after its timestamp was taken.
+pub const SESSION_OVERLAP_MS: u64 = 30_000;

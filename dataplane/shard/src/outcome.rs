@@ -121,6 +121,8 @@ pub enum Refusal {
     Sealed(Epoch),
     /// The shard is a child of a split, and is not open yet.
     Closed,
+    /// The shard belongs to a standby, or is handing its role to one.
+    Role,
     /// A put was not validated against the current schemas of this container.
     SchemaChanged(ContainerId),
     /// The answer to this write id is kept by the shard of another hash, which anchors all attempts.
@@ -147,6 +149,7 @@ impl Refusal {
             | Self::Moved(_)
             | Self::Sealed(_)
             | Self::Closed
+            | Self::Role
             | Self::SchemaChanged(_)
             | Self::ContainerDropped(_) => true,
             Self::Exists(_)
@@ -181,6 +184,8 @@ pub enum Outcome {
     Transaction(TxnStatus),
     /// The stored answer of a transaction that had a write id.
     Committed(Committed),
+    /// A leader's answer to a step of replication between clusters. No log entry has it.
+    Reply(Vec<u8>),
 }
 
 impl Outcome {
@@ -230,6 +235,8 @@ impl Outcome {
             Self::Committed(committed) => {
                 committed.write(writer.u8(if committed.has_result() { 4 } else { 3 })).finish()
             }
+            Self::Refused(Refusal::Role) => writer.u8(35).finish(),
+            Self::Reply(bytes) => writer.u8(36).bytes(bytes).finish(),
             Self::Prepared => writer.u8(30).finish(),
             Self::Transaction(TxnStatus::Absent) => writer.u8(31).finish(),
             Self::Transaction(TxnStatus::Pending { min_commit_ts, deadline }) => {
@@ -291,6 +298,8 @@ impl Outcome {
                 Self::Refused(Refusal::Label { container, name, label, exists: reader.u8()? != 0 })
             }
             30 => Self::Prepared,
+            35 => Self::Refused(Refusal::Role),
+            36 => Self::Reply(reader.bytes()?.to_vec()),
             31 => Self::Transaction(TxnStatus::Absent),
             32 => {
                 let min_commit_ts = Timestamp(reader.u64()?);

@@ -85,6 +85,14 @@ pub fn is_unchanged(view: &dyn Snapshot, document: &[u8], at: Timestamp, floor: 
     Ok(mvcc::record_at(view, document, floor)?.is_some_and(|record| record.commit_ts() <= at))
 }
 
+pub(crate) fn put(overlay: &mut Overlay<'_>, shard: ShardId, stored: ContainerRetention) {
+    overlay.put(
+        Cf::Meta,
+        keyspace::retention(shard, stored.container),
+        stored.write(Writer::new().u8(FORMAT)).finish(),
+    );
+}
+
 pub(crate) fn set(overlay: &mut Overlay<'_>, shard: ShardId, wanted: ContainerRetention) -> Result<(), KvError> {
     let container = wanted.container;
     let is_late =
@@ -95,7 +103,7 @@ pub(crate) fn set(overlay: &mut Overlay<'_>, shard: ShardId, wanted: ContainerRe
     let collected =
         if planted::on(Bug::FloorBelowSafePoint) { Timestamp::ZERO } else { floor(overlay, shard, container)? };
     let stored = ContainerRetention { floor: wanted.floor.max(collected), ..wanted };
-    overlay.put(Cf::Meta, keyspace::retention(shard, container), stored.write(Writer::new().u8(FORMAT)).finish());
+    put(overlay, shard, stored);
     Ok(())
 }
 
@@ -112,7 +120,7 @@ pub(crate) fn open_history(
     }
     if let Some(known) = get(overlay, shard, container)?.filter(|known| known.settings.history_ms > 0) {
         let stored = ContainerRetention { floor, ..known };
-        overlay.put(Cf::Meta, keyspace::retention(shard, container), stored.write(Writer::new().u8(FORMAT)).finish());
+        put(overlay, shard, stored);
     }
     Ok(())
 }

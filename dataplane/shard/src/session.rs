@@ -127,7 +127,12 @@ pub fn unused(
     Ok((found, Some(next)))
 }
 
-fn is_unused(snapshot: &dyn Snapshot, shard: ShardId, session: SessionId, since: Timestamp) -> Result<bool, KvError> {
+pub(crate) fn is_unused(
+    snapshot: &dyn Snapshot,
+    shard: ShardId,
+    session: SessionId,
+    since: Timestamp,
+) -> Result<bool, KvError> {
     Ok(load(snapshot, shard, session)?.is_none_or(|known| known.last_used < since))
 }
 

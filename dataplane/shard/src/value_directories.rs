@@ -13,7 +13,7 @@ use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::mvcc::{self, Record, VersionInfo};
 use phoenixmldb_store::{Cf, KvError, Snapshot, tally};
 use phoenixmldb_types::value_directory::entry_prefix;
-use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerId, MapContainer, ShardId, Timestamp};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -85,6 +85,33 @@ pub(crate) fn remove(
     Ok(())
 }
 
+/// The directories with entries on the shard that the container once had, and no longer lists.
+pub fn dropped(view: &dyn Snapshot, shard: ShardId, container: &MapContainer) -> Result<Vec<u64>, KvError> {
+    let mut numbers = Vec::from_iter(
+        prefixes(view, shard, container.id)?
+            .iter()
+            .filter_map(|prefix| u64::from_str_radix(prefix.trim_end_matches('/'), 16).ok()),
+    );
+    // A directory gets a new revision as its number, so a higher one belongs to definitions that are still to come.
+    let is_listed = |number: &u64| container.index_changes.directories.iter().any(|known| known.number == *number);
+    numbers.retain(|number| *number <= container.rules.schema_revision && !is_listed(number));
+    Ok(numbers)
+}
+
+/// What the names of the entries of each directory on the shard begin with.
+fn prefixes(view: &dyn Snapshot, shard: ShardId, container: ContainerId) -> Result<Vec<String>, KvError> {
+    let values = container.value_directories();
+    let mut rest = keyspace::container_range(shard, values);
+    let mut prefixes = Vec::new();
+    while let Some(pair) = view.scan(Cf::Write, rest.clone()).next() {
+        let (_, name, _) = keyspace::parse_version(&pair?.0)?;
+        let prefix = name.as_str().split_inclusive('/').next().unwrap_or_default();
+        rest.start = keyspace::name_range(shard, values, prefix, None).end;
+        prefixes.push(prefix.to_owned());
+    }
+    Ok(prefixes)
+}
+
 /// The keys before, between and after the directories that a container has on the shard. Those of removed ones are among them.
 pub fn unused_ranges(
     view: &dyn Snapshot,
@@ -94,10 +121,8 @@ pub fn unused_ranges(
     let values = container.value_directories();
     let mut rest = keyspace::container_range(shard, values);
     let mut unused = Vec::new();
-    while let Some(pair) = view.scan(Cf::Write, rest.clone()).next() {
-        let (_, name, _) = keyspace::parse_version(&pair?.0)?;
-        let prefix = name.as_str().split_inclusive('/').next().unwrap_or_default();
-        let used = keyspace::name_range(shard, values, prefix, None);
+    for prefix in prefixes(view, shard, container)? {
+        let used = keyspace::name_range(shard, values, &prefix, None);
         unused.push(std::mem::replace(&mut rest.start, used.end)..used.start);
     }
     unused.push(rest);

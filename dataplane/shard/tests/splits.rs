@@ -89,6 +89,7 @@ impl Splitting {
             removed: Default::default(),
             settings: Default::default(),
             security: Default::default(),
+            site: Default::default(),
             access: Default::default(),
             generation: 0,
         };

@@ -68,6 +68,10 @@ pub enum MetaTag {
     Columns = 16,
     /// Which purged data has yet to leave the files of the replicas.
     Erasure = 17,
+    /// Whether the shard accepts writes, or copies those of another cluster.
+    Role = 18,
+    /// How far it is with that copy.
+    Following = 19,
 }
 
 /// What the family `txn` holds for each transaction, under its start timestamp.

@@ -78,6 +78,7 @@ mod posting_values_test;
 pub mod projector;
 pub mod references;
 pub mod resident;
+pub mod revert;
 pub mod segments;
 pub mod statistics;
 pub mod tally;

@@ -7,7 +7,7 @@ use crate::codec::{Reader, Writer};
 use crate::index_state::{self, IndexState};
 use crate::keyspace;
 use crate::kv::{Cf, KvError, Overlay, Snapshot};
-use crate::mvcc::{self, Record};
+use crate::mvcc::{self, Record, VersionInfo};
 use crate::posting::{self, Attachment, Postings};
 use crate::posting_values;
 use crate::segments::journal::Journal;
@@ -51,13 +51,53 @@ impl CopiedVersion {
         Ok(Self { record, postings, backfill })
     }
 
-    /// Makes this the newest version of a document. Does nothing if the document has this version or a later one.
-    pub fn import(&self, overlay: &mut Overlay<'_>, document: &[u8]) -> Result<(), KvError> {
-        let commit_ts = self.record.commit_ts();
+    /// As [`Self::export`], for a shard that builds its own indexes. The version lists all its entries, and lacks the block for them.
+    pub fn export_to_cluster(snapshot: &dyn Snapshot, document: &[u8], mut info: VersionInfo) -> Result<Self, KvError> {
+        let (shard, container) = keyspace::place_of(document)?;
+        let has_block = info.blocks.iter().any(|(label, _)| *label == posting::LABEL);
+        let has_entries = has_block || index_state::get(snapshot, shard, container)?.is_some();
+        let listed = if has_entries { mvcc::postings(snapshot, document, &info)? } else { Postings::default() };
+        info.blocks.retain(|(label, _)| *label != posting::LABEL);
+        Ok(Self { record: Record::Put(info), postings: Postings { cover: None, ..listed }, backfill: Vec::new() })
+    }
+
+    /// As [`Self::import`], for the result of [`Self::export_to_cluster`]. Its entries are completed like those of any writer.
+    pub fn import_from_cluster(&self, overlay: &mut Overlay<'_>, document: &[u8]) -> Result<(), KvError> {
         let newest = mvcc::record_at(overlay, document, Timestamp::MAX)?;
-        if newest.as_ref().is_some_and(|newest| newest.commit_ts() >= commit_ts) {
+        if self.is_superseded_by(newest.as_ref()) {
             return Ok(());
         }
+        let mut version = self.clone();
+        if let Self { record: Record::Put(info), postings, .. } = &mut version {
+            let (shard, container) = keyspace::place_of(document)?;
+            // A version still lists its entries in indexes that have been dropped.
+            if let Some(state) =
+                index_state::get(overlay, shard, container)?.filter(|it| it.version > postings.index_version)
+            {
+                postings.entries.retain(|entry| state.index(entry.index()).is_some());
+            }
+            index_state::complete(overlay, document, postings, None)?;
+            if !postings.is_empty() {
+                let own = mvcc::postings_version(info);
+                mvcc::add_postings_block(info, own);
+                overlay.put(Cf::Block, keyspace::block(document, own, posting::LABEL), posting::encode(postings));
+            }
+        }
+        version.replace(overlay, document, newest)
+    }
+
+    /// Makes this the newest version of a document. Does nothing if the document has this version or a later one.
+    pub fn import(&self, overlay: &mut Overlay<'_>, document: &[u8]) -> Result<(), KvError> {
+        let newest = mvcc::record_at(overlay, document, Timestamp::MAX)?;
+        if self.is_superseded_by(newest.as_ref()) { Ok(()) } else { self.replace(overlay, document, newest) }
+    }
+
+    fn is_superseded_by(&self, newest: Option<&Record>) -> bool {
+        newest.is_some_and(|newest| newest.commit_ts() >= self.record.commit_ts())
+    }
+
+    fn replace(&self, overlay: &mut Overlay<'_>, document: &[u8], newest: Option<Record>) -> Result<(), KvError> {
+        let commit_ts = self.record.commit_ts();
         let before = newest.and_then(Record::into_put);
         overlay.put(Cf::Write, keyspace::version(document, commit_ts), self.record.encode());
         if let Some(before) = &before {

@@ -20,6 +20,7 @@ use crate::retention::Retention;
 use crate::rules::ContainerRules;
 use crate::security::Security;
 use crate::shard_map::ShardMap;
+use crate::site::Site;
 use crate::timestamp::Timestamp;
 use crate::value_directory::{DirectoryState, ValueDirectory};
 use serde::{Deserialize, Serialize};
@@ -421,6 +422,9 @@ pub struct ClusterMap {
     /// Users, roles and keys.
     #[serde(default, skip_serializing_if = "is_unset")]
     pub access: Arc<Access>,
+    /// Whether the cluster has a standby, or is one.
+    #[serde(default, skip_serializing_if = "Site::is_unset")]
+    pub site: Arc<Site>,
     /// The [generation](crate::generation) that every member has reached. 0 if the control leader does not publish one.
     #[serde(default, skip_serializing_if = "is_unpublished")]
     pub generation: u32,
@@ -462,9 +466,10 @@ impl ClusterMap {
         self.shards.is_formed() && self.generation < BASELINE_GENERATION
     }
 
-    /// The containers whose documents the shards store, including deleted ones that are retained.
+    /// The containers whose documents the shards store, including deleted ones that are retained and those that a standby is copying.
     pub fn stored_containers(&self) -> impl Iterator<Item = &MapContainer> {
-        self.containers.iter().chain(self.deleted.containers.iter().map(|deleted| &deleted.container))
+        let deleted = self.deleted.containers.iter().map(|deleted| &deleted.container);
+        self.containers.iter().chain(deleted).chain(self.site.standby.iter().flat_map(|standby| &standby.expected))
     }
 
     /// A bound, and the numbers of all stored containers. Other containers below the bound are gone for good. Containers

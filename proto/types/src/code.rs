@@ -186,6 +186,8 @@ codes! {
     UniqueViolation = "UNIQUE_VIOLATION", Retry::Never;
     /// A bulk load has rejected some documents and stored the others; the rejections are listed.
     DocumentsRejected = "DOCUMENTS_REJECTED", Retry::Never;
+    /// The cluster is a standby, which serves only stale reads; the error names its primary.
+    Standby = "STANDBY", Retry::Never;
 }
 
 /// How RocksDB begins its reports of corrupt data, which pass through openraft and the network as text. A test of the

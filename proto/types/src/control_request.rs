@@ -1,5 +1,6 @@
 //! What a data node can ask of the control leader through its general call.
 
+use crate::site_calls::{Checkpoint, PeerRequest, SiteChange};
 use crate::{
     CallId, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer, RetentionChange, RulesUpdate,
     ShardId, Timestamp,
@@ -31,6 +32,12 @@ pub enum ControlRequest {
     },
     /// What spans shards has been repaired on this timeline.
     RecordRepair(u64),
+    /// Changes the role of the cluster, unless this era is over.
+    ChangeSite(u64, SiteChange),
+    /// Passes on a call of the other cluster.
+    Peer(Box<PeerRequest>),
+    /// Fails unless all replicas of these shards have erased the purges up to these timestamps.
+    ConfirmErasure(Vec<(ShardId, Timestamp)>),
 }
 
 /// A change to the container that has a name.
@@ -82,6 +89,8 @@ pub enum ControlResponse {
     Container(Box<MapContainer>, bool),
     /// The request deleted this container.
     Deleted(ContainerId),
+    /// The answer for the other cluster.
+    Checkpoint(Checkpoint),
 }
 
 impl ControlRequest {

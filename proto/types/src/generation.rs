@@ -74,4 +74,6 @@ features! {
     Labels: 15, "a label";
     /// Identity providers, and callers with their tokens.
     Providers: 15, "an identity provider";
+    /// Replication between clusters, and the permission `replicate`.
+    Standby: 15, "a standby";
 }

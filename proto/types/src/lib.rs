@@ -12,6 +12,7 @@
 //! | timestamp | position in the cluster's single order of commits, given out by the oracle |
 //! | timeline | the history of commits between two accepted losses of data |
 //! | incarnation | uuid of one life of a cluster; a restored cluster is another one |
+//! | lineage | the incarnation in which the documents began; a standby has that of its primary |
 //!
 //! Nearly everything here is plain data: no sockets, no async, no database. Start with [`ids`] and [`shard_map`].
 //! [`clock`] is the only place in the product that reads a clock, and [`files`] replaces a file for servers and clients.
@@ -56,6 +57,8 @@ pub mod security;
 pub mod shard_map;
 pub mod shard_split;
 pub mod shell;
+pub mod site;
+pub mod site_calls;
 mod subtree_path;
 pub mod timeline;
 pub mod timestamp;

@@ -59,6 +59,16 @@ bugs! {
     JoinIgnoresLabels = "join-ignores-labels",
     /// A writer replaces a document whose label it lacks.
     WriteIgnoresLabel = "write-ignores-label",
+    /// A standby advances its safe time although a shard has not reached it.
+    SafeTimeAheadOfShard = "safe-time-ahead-of-shard",
+    /// A primary exports up to a timestamp below which a locked transaction can still commit.
+    ExportPastLocks = "export-past-locks",
+    /// A promotion or a failback keeps the versions that the other cluster lacks.
+    RevertKeepsVersions = "revert-keeps-versions",
+    /// A version that a revert uncovers stays retired in its indexes.
+    RevertLeavesPostingsRetired = "revert-leaves-postings-retired",
+    /// A switchover leaves the outcomes of writes behind.
+    SwitchoverWithoutSessions = "switchover-without-sessions",
     /// A repeated write is applied again.
     NoSessions = "no-sessions",
     /// Snapshots leave out sessions, so a repeated write is applied again.

@@ -155,6 +155,9 @@ pub struct DataLoss {
     pub resumed_at: Timestamp,
     /// What spans shards, such as name directories, has been made consistent again.
     pub is_repaired: bool,
+    /// A standby has taken over at `intact_until`, so it has lost exactly the commits above that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_promotion: bool,
 }
 
 /// Where all shards are, at one epoch. Only the control plane changes the map; all other nodes have replicas of it.

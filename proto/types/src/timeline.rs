@@ -32,10 +32,23 @@ impl ShardMap {
     #[must_use]
     pub fn is_continuous_since(&self, since: Timestamp) -> bool {
         match self.losses.last().filter(|last| last.accepted_ms == self.timeline()) {
-            Some(last) => since >= last.resumed_at,
+            Some(_) => {
+                let mut later = self.losses.iter().rev().take_while(|loss| since < loss.resumed_at);
+                later.all(|loss| loss.is_promotion && since <= loss.intact_until)
+            }
             // Until a control leader has completed its record, a loss has only a time of day.
             None => since.ms() >= self.timeline(),
         }
+    }
+
+    /// Whether a position that was reached on a timeline is on the current one too.
+    #[must_use]
+    pub fn continues(&self, timeline: u64, position: Timestamp) -> bool {
+        let is_earlier = timeline == 0 || self.losses.iter().any(|loss| loss.accepted_ms == timeline);
+        let is_recorded = self.losses.last().is_some_and(|last| last.accepted_ms == self.timeline());
+        let mut later = self.losses.iter().filter(|loss| loss.accepted_ms > timeline);
+        timeline == self.timeline()
+            || is_earlier && is_recorded && later.all(|loss| loss.is_promotion && position <= loss.intact_until)
     }
 
     /// The loss because of which the snapshot at `at` may lack commits that it once had. `hash` restricts the question to one
@@ -62,12 +75,14 @@ impl ShardMap {
     pub fn record_loss(&mut self, shards: Vec<ShardId>, intact_until: Timestamp, resumed_at: Timestamp) {
         let ranges = shards.iter().filter_map(|id| self.range_of(*id)).collect();
         let accepted_ms = self.timeline();
-        self.losses.push(DataLoss { accepted_ms, shards, ranges, intact_until, resumed_at, is_repaired: false });
+        let (is_repaired, is_promotion) = (false, false);
+        self.losses.push(DataLoss { accepted_ms, shards, ranges, intact_until, resumed_at, is_repaired, is_promotion });
         if self.losses.len() > LOSSES_MAX {
             let oldest = self.losses.remove(0);
             let next = &mut self.losses[0];
             next.intact_until = next.intact_until.min(oldest.intact_until);
             next.ranges = HashRange::even(1);
+            next.is_promotion = false;
         }
     }
 

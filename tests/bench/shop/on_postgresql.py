@@ -7,7 +7,7 @@ import shutil
 import signal
 import subprocess
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -15,15 +15,18 @@ import psycopg
 from psycopg import sql
 from psycopg.types.json import Jsonb
 
+from delay import distant
 from harness import free_ports, wait_until
 from measuring import BenchmarkError
 from orders import PAGE_ORDERS, Document
-from system import Servers, peer_process
+from system import Servers, Session, peer_process
 
 PUT = "insert into orders values (%s, %s) on conflict (name) do update set doc = excluded.doc"
 # With the limit as a parameter, PostgreSQL could not keep one plan for all requests.
 PAGE = f"""select doc from orders where doc->>'customer' = %s
 order by (doc->'placed')::bigint desc limit {PAGE_ORDERS}"""
+SETTINGS = ["--listen_addresses=127.0.0.1", "--unix_socket_directories=", "--shared_buffers=512MB"]
+SETTINGS += ["--jit=off", "--random_page_cost=1.1"]
 
 
 def programs() -> Path:
@@ -99,33 +102,44 @@ def accepts(port: int) -> bool:
 
 
 @contextlib.contextmanager
-def start(nodes: int) -> Iterator[Servers]:
-    """A primary and its standbys. A commit waits until it is durable on a majority of them."""
-    tools, ports = programs(), free_ports(nodes)
-    pids: list[int] = []
-    with contextlib.ExitStack() as stack:
-        home = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="phoenixmldb-bench-")))
+def _server(port: int, primary_port: int | None, settings: Sequence[str] = ()) -> Iterator[int]:
+    """Runs a new primary, or a standby of the one at `primary_port`. Yields its process ID."""
+    tools = programs()
+    with tempfile.TemporaryDirectory(prefix="phoenixmldb-bench-") as home:
         options: dict[str, Any] = {"cwd": home}
         # PostgreSQL refuses to run as root.
         if os.geteuid() == 0:
             shutil.chown(home, "postgres")
             options["user"] = "postgres"
-        settings = ["--listen_addresses=127.0.0.1", "--unix_socket_directories=", "--shared_buffers=512MB"]
-        settings += ["--jit=off", "--random_page_cost=1.1"]
-        settings += [f"--synchronous_standby_names=ANY {nodes // 2} (*)"] if nodes > 1 else []
         primary = [f"{tools}/initdb", "--auth=trust", "--locale=C", "--encoding=UTF8"]
-        standby = [f"{tools}/pg_basebackup", "-R", "--checkpoint=fast", "--host=127.0.0.1", f"--port={ports[0]}"]
-        for port in ports:
-            data = f"{home}/{port}"
-            create = [*(standby if pids else primary), "--no-sync", "--username=bench", "-D", data]
-            if (created := subprocess.run(create, capture_output=True, text=True, check=False, **options)).returncode:
-                raise BenchmarkError(f"{create[0]} has failed: {created.stderr}")
-            command = [f"{tools}/postgres", "-D", data, f"--port={port}", *settings]
-            is_ready = functools.partial(accepts, port)
-            # SIGQUIT skips the checkpoint, but still ends the children.
-            server = peer_process(command, home / f"{port}.log", is_ready, signal.SIGQUIT, **options)
-            pids.append(stack.enter_context(server))
+        standby = [f"{tools}/pg_basebackup", "-R", "--checkpoint=fast", "--host=127.0.0.1", f"--port={primary_port}"]
+        create = [*(standby if primary_port else primary), "--no-sync", "--username=bench", "-D", f"{home}/data"]
+        if (created := subprocess.run(create, capture_output=True, text=True, check=False, **options)).returncode:
+            raise BenchmarkError(f"{create[0]} has failed: {created.stderr}")
+        command = [f"{tools}/postgres", "-D", f"{home}/data", f"--port={port}", *SETTINGS, *settings]
+        # SIGQUIT skips the checkpoint, but still ends the children.
+        with peer_process(command, Path(home, "log"), lambda: accepts(port), signal.SIGQUIT, **options) as pid:
+            yield pid
+
+
+@contextlib.contextmanager
+def start(nodes: int) -> Iterator[Servers]:
+    """A primary and its standbys. A commit waits until it is durable on a majority of them."""
+    ports = free_ports(nodes)
+    settings = [f"--synchronous_standby_names=ANY {nodes // 2} (*)"] if nodes > 1 else []
+    with contextlib.ExitStack() as stack:
+        pids = [stack.enter_context(_server(port, None if port == ports[0] else ports[0], settings)) for port in ports]
         with connect(ports[0]) as connection:
             standbys = "select from pg_stat_replication where sync_state = 'quorum'"
             wait_until(lambda: connection.execute(standbys).rowcount == nodes - 1, "the standbys of PostgreSQL")
-        yield Servers(pids, functools.partial(PostgreSqlSession, ports[0]))
+        yield Servers(pids, functools.partial(PostgreSqlSession, ports[0]), ports[0])
+
+
+@contextlib.contextmanager
+def distant_standby(servers: Servers, round_trip_ms: int) -> Iterator[Callable[[], Session]]:
+    """Adds an asynchronous standby, and yields how to connect to it."""
+    (port,) = free_ports(1)
+    with distant(servers.port, round_trip_ms) as relay:
+        wait_until(lambda: accepts(relay), "the relay")
+        with _server(port, relay):
+            yield functools.partial(PostgreSqlSession, port)

@@ -46,6 +46,7 @@ class Session(Protocol):
 class Servers:
     pids: list[int]
     connect: Callable[[], Session]
+    port: int = 0
 
 
 @contextlib.contextmanager

@@ -156,7 +156,7 @@ async fn the_split_and_the_secured_compose_clusters_form() {
 
 #[test]
 fn compose_files_publish_ports_only_on_localhost() {
-    for file in ["docker-compose.yml", "split.yml", "secure.yml"] {
+    for file in ["docker-compose.yml", "split.yml", "secure.yml", "sites.yml"] {
         let text = std::fs::read_to_string(root().join("deploy/compose").join(file)).unwrap();
         let published: Vec<&str> = text.lines().map(str::trim).filter(|line| line.ends_with(":5432\"")).collect();
         assert!(!published.is_empty(), "{file}");

@@ -13,7 +13,7 @@ const NAME: &str = "hpqsdnvbwyreoixjtumclkag";
 const VECTOR: &str = "qjxbnwoehdkrzuymcvtgplsi";
 const KEPT: &str = "fkaflmggflhavoqezwdissyk";
 
-fn files_with(folder: &Path, word: &str) -> Vec<PathBuf> {
+pub(crate) fn files_with(folder: &Path, word: &str) -> Vec<PathBuf> {
     // The first letters may be shared with a neighbor in a dictionary.
     let inside = &word.as_bytes()[2..word.len() - 2];
     let has_word =

@@ -82,6 +82,7 @@ mod sign_in;
 mod single_node;
 mod small_nodes;
 mod splits;
+mod standby;
 mod startup;
 mod status;
 mod support_bundle;

@@ -105,7 +105,13 @@ async fn exported_metrics_match_the_documentation() {
         })
         .await;
         let whole = scrape(node, "/cluster/metrics").await;
-        assert_eq!(exported(&whole), documented("/cluster/metrics"), "the cluster page of {node}");
+        let mut expected = documented("/cluster/metrics");
+        // They have no samples without a standby.
+        expected
+            .iter_mut()
+            .filter(|(name, _)| name.starts_with("phoenixmldb_standby"))
+            .for_each(|(_, it)| it.1.clear());
+        assert_eq!(exported(&whole), expected, "the cluster page of {node}");
     }
 
     // Load and document counts arrive with the heartbeats.

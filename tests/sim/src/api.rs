@@ -9,6 +9,7 @@ use phoenixmldb_proto::v1::container_service_client::ContainerServiceClient;
 use phoenixmldb_proto::v1::deletion_service_client::DeletionServiceClient;
 use phoenixmldb_proto::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_proto::v1::query_service_client::QueryServiceClient;
+use phoenixmldb_proto::v1::standby_service_client::StandbyServiceClient;
 use phoenixmldb_proto::v1::transaction_service_client::TransactionServiceClient;
 use phoenixmldb_proto::v1::{self, Consistency, DocumentInfo, ResultItem, WriteId};
 use phoenixmldb_raft::peer_channel::PeerChannel;
@@ -165,10 +166,19 @@ impl Api {
 
     /// Lists a whole container, strongly or at a timestamp.
     pub async fn list(&self, container: &str, at_timestamp: Option<u64>) -> Result<v1::ListDocumentsResponse> {
+        self.list_as(container, Consistency::Strong, at_timestamp).await
+    }
+
+    pub async fn list_as(
+        &self,
+        container: &str,
+        consistency: Consistency,
+        at_timestamp: Option<u64>,
+    ) -> Result<v1::ListDocumentsResponse> {
         let request = v1::ListDocumentsRequest {
             container: container.to_owned(),
             page_size: phoenixmldb_coordinator::limits::PAGE_ENTRIES_MAX,
-            consistency: Consistency::Strong.into(),
+            consistency: consistency.into(),
             at_timestamp,
             ..Default::default()
         };
@@ -242,7 +252,11 @@ impl Api {
 
     /// The items of a strong query.
     pub async fn query(&self, query: &str) -> Result<Vec<ResultItem>> {
-        let options = Some(v1::QueryOptions { consistency: Consistency::Strong.into(), ..Default::default() });
+        self.query_as(query, Consistency::Strong).await
+    }
+
+    pub async fn query_as(&self, query: &str, consistency: Consistency) -> Result<Vec<ResultItem>> {
+        let options = Some(v1::QueryOptions { consistency: consistency.into(), ..Default::default() });
         let request = self.request(v1::ExecuteRequest { query: query.to_owned(), options, ..Default::default() });
         self.in_time(Box::pin(async {
             let responses = QueryServiceClient::new(self.channel()).execute(request).await?.into_inner();
@@ -284,6 +298,21 @@ impl Api {
             })
         })
         .await
+    }
+
+    pub async fn follow(&self, request: v1::FollowPrimaryRequest) -> Result<v1::FollowPrimaryResponse> {
+        self.unary(StandbyServiceClient::new(self.channel()).follow_primary(self.request(request))).await
+    }
+
+    pub async fn switch_over(&self) -> Result<()> {
+        self.unary(StandbyServiceClient::new(self.channel()).switch_over(self.request(v1::SwitchOverRequest {})))
+            .await
+            .map(drop)
+    }
+
+    pub async fn promote(&self) -> Result<()> {
+        let request = self.request(v1::PromoteStandbyRequest { accept_data_loss: true });
+        self.unary(StandbyServiceClient::new(self.channel()).promote_standby(request)).await.map(drop)
     }
 
     pub async fn begin(&self, request: v1::BeginTransactionRequest) -> Result<v1::BeginTransactionResponse> {

@@ -10,6 +10,7 @@
 //! |---|---|
 //! | [`run`](mod@run) | runs one seed from start to end |
 //! | [`disasters`] | seeds that destroy any set of disks, and follow the advice of the health assessment |
+//! | [`sites`] | seeds with two clusters, of which one is a standby |
 //! | [`scenarios`] | scripted histories that expose planted bugs |
 //! | [`world`] | the simulated cluster |
 //! | [`clients`] | what clients do, and how their answers are checked |
@@ -46,6 +47,7 @@ pub mod panics;
 pub mod parallel;
 pub mod run;
 pub mod scenarios;
+pub mod sites;
 mod splitter;
 pub mod world;
 

@@ -1,7 +1,7 @@
 //! Runs seeds and prints one line of JSON for each. Fails if a rule was broken. `mutations.rs` is the other program.
 
 use clap::Parser;
-use phoenixmldb_sim::{ClusterConfig, RunConfig, disasters, run, run_and_print};
+use phoenixmldb_sim::{ClusterConfig, RunConfig, disasters, run, run_and_print, sites};
 use std::process::ExitCode;
 
 /// Simulates a cluster under faults.
@@ -34,6 +34,9 @@ struct Args {
     /// Destroy disks, including majorities, and follow the advice of `status`; the seed chooses the cluster
     #[arg(long, conflicts_with_all = ["faults", "nodes", "shards", "pause_ms", "controllers", "tickets"])]
     disasters: bool,
+    /// Simulate a primary and its standby, with a switchover, a promotion and a failback
+    #[arg(long, conflicts_with_all = ["faults", "nodes", "shards", "pause_ms", "controllers", "tickets", "disasters"])]
+    sites: bool,
     /// Seeds at the same time [default: one per core]
     #[arg(long)]
     jobs: Option<usize>,
@@ -63,6 +66,10 @@ fn main() -> ExitCode {
         log.with_writer(std::io::stderr).with_ansi(false).without_time().init();
     }
     let seeds = (args.seed..args.seed + args.count).collect();
+    if args.sites {
+        let run = |seed| sites::run(seed, sites::Trouble::Faults, args.verbose);
+        return run_and_print(seeds, args.jobs, run, |report| report.violations.is_empty());
+    }
     if args.disasters {
         return run_and_print(
             seeds,

@@ -224,7 +224,11 @@ fn work(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Buffe
         if figures.is_empty() { UNKNOWN.to_owned() } else { print(figures.iter().sum::<f64>() as u64) }
     };
     let backup = cluster.last_backup.map(|backup| span(cluster.taken_ms.saturating_sub(backup.at_ms)));
-    let backup = backup.map(|age| format!("backup {age} ago")).unwrap_or_default();
+    let standby = cluster.standby.as_ref().map(|standby| match standby.lag_ms {
+        Some(lag_ms) if standby.state == "following" => format!("standby {} behind", span(lag_ms)),
+        _ => format!("standby {}", standby.state),
+    });
+    let copies = Vec::from_iter(standby.into_iter().chain(backup.map(|age| format!("backup {age} ago")))).join(", ");
     let lines = vec![
         row("reads/s", |load| load.reads_per_s, Some(|load| load.read_p50_ms), Some(|load| load.read_p99_ms)),
         row("writes/s", |load| load.writes_per_s, Some(|load| load.write_p50_ms), Some(|load| load.write_p99_ms)),
@@ -236,7 +240,7 @@ fn work(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Buffe
             Span::raw(held(facts::Heat::Size, bytes)),
         ]),
     ];
-    Panel::new("Workload").right(&backup).lines(lines).draw(model, area, buffer);
+    Panel::new("Workload").right(&copies).lines(lines).draw(model, area, buffer);
 }
 
 fn control(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Buffer) {

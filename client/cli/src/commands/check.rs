@@ -100,7 +100,7 @@ async fn check_directories(out: &Out, client: &Client, repair: bool) -> Exit {
 fn unchecked(out: &Out, what: &str, error: &ClientError, repair: bool) -> Exit {
     out.note(&format!("the directories of {what} were not checked: {error}"));
     match error.code() {
-        Some(Code::PermissionDenied | Code::ContainerNotFound) if !repair => Exit::Ok,
+        Some(Code::PermissionDenied | Code::ContainerNotFound | Code::Standby) if !repair => Exit::Ok,
         _ => Exit::Unhealthy,
     }
 }

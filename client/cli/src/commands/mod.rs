@@ -59,6 +59,7 @@ pub(crate) mod secure;
 pub(crate) mod shards;
 pub(crate) mod shell;
 pub(crate) mod split_shard;
+pub(crate) mod standby;
 pub(crate) mod status;
 pub(crate) mod support_bundle;
 pub(crate) mod token;

@@ -74,6 +74,6 @@ impl ChangeServiceStub for DocumentNode {
         versions.retain(|listed| before.is_none_or(|before| listed.version < before));
         let more = versions.len() > 1;
         versions.truncate(1);
-        Ok(Response::new(ListVersionsResponse { versions, more }))
+        Ok(Response::new(ListVersionsResponse { versions, more, safe_timestamp: None }))
     }
 }

@@ -262,6 +262,12 @@ impl ControlClient {
             let sets_rules = matches!(container.change, ContainerChange::Rules(_));
             timeouts = if sets_rules { Timeouts::PUBLICATION } else { Timeouts::USUAL };
         }
+        if matches!(
+            request,
+            ControlRequest::ChangeSite(..) | ControlRequest::Peer(_) | ControlRequest::ConfirmErasure(_)
+        ) {
+            timeouts = Timeouts::PUBLICATION;
+        }
         let request = json::encode("a request", &request)?;
         json::decode("a response", &ask!(self, call(ControlCallRequest { request }), timeouts)?.response)
     }

@@ -31,7 +31,9 @@ pub(super) fn reveals_plain_client(path: &str, needed: Need) -> bool {
 /// users, so it must not pass such a call on.
 pub(super) fn changes_cluster(needed: Need) -> bool {
     match needed {
-        Need::Cluster(needed) => needed.has(Permission::Operate) || needed.has(Permission::Admin),
+        Need::Cluster(needed) => {
+            [Permission::Operate, Permission::Admin, Permission::Replicate].iter().any(|it| needed.has(*it))
+        }
         Need::Container(needed) => needed.has(Permission::Container),
         Need::Nobody | Need::Login => false,
     }

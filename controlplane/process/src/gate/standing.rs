@@ -48,9 +48,15 @@ pub(super) fn effect(path: &str, needed: Need) -> Effect {
     let (Need::Cluster(needed) | Need::Container(needed)) = needed else { return Effect::None };
     let needs_any = |permissions: &[Permission]| permissions.iter().any(|permission| needed.has(*permission));
     // Clients send a query there once they know that it is updating.
-    if needed.has(Permission::Put) || path.ends_with("/TransactionExecute") {
+    if needed.has(Permission::Put) || path.ends_with("/TransactionExecute") || path.ends_with("/FollowPrimary") {
         Effect::Stores
-    } else if needs_any(&[Permission::Delete, Permission::Container, Permission::Operate, Permission::Admin]) {
+    } else if needs_any(&[
+        Permission::Delete,
+        Permission::Container,
+        Permission::Operate,
+        Permission::Admin,
+        Permission::Replicate,
+    ]) {
         Effect::Changes
     } else if needs_any(&[Permission::Get, Permission::Query]) {
         Effect::Reads

@@ -45,6 +45,15 @@ pub fn families(snapshot: &ClusterSnapshot) -> Vec<Family> {
     }
     families.push(backup);
     families.push(time_without_backup(snapshot));
+    let mut lag =
+        Family::gauge("phoenixmldb_standby_lag_seconds", "Age of the newest state that the standby has in full.");
+    let mut state =
+        Family::gauge("phoenixmldb_standby_state", "1 for the role of this cluster and the state of replication.");
+    if let Some(standby) = &snapshot.standby {
+        standby.lag_ms.into_iter().for_each(|lag_ms| lag.add(&[("role", &standby.role)], lag_ms as f64 / 1e3));
+        state.add(&[("role", &standby.role), ("state", &standby.state)], 1);
+    }
+    families.extend([lag, state]);
     families
 }
 

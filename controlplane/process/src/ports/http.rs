@@ -94,12 +94,18 @@ async fn health(State(pages): State<Pages>) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], body.to_string()).into_response()
 }
 
-async fn ready(State(pages): State<Pages>, uri: Uri) -> Response {
+/// The cluster map, as an extension of the requests for the pages.
+pub(crate) type MapWatch = tokio::sync::watch::Receiver<Option<Arc<phoenixmldb_types::ClusterMap>>>;
+
+async fn ready(State(pages): State<Pages>, map: Option<axum::Extension<MapWatch>>, uri: Uri) -> Response {
     // Some probes and proxies rewrite a bare parameter as `caught-up=`.
-    let mut keys = uri.query().unwrap_or_default().split('&').filter_map(|pair| pair.split('=').next());
-    let wants_caught_up = keys.any(|key| key == "caught-up");
-    let reason = if wants_caught_up { pages.readiness.caught_up_reason() } else { pages.readiness.reason() };
-    match reason {
+    let wants = |key: &str| uri.query().unwrap_or_default().split('&').any(|pair| pair.split('=').next() == Some(key));
+    let reason = if wants("caught-up") { pages.readiness.caught_up_reason() } else { pages.readiness.reason() };
+    let is_deposed =
+        |site: &phoenixmldb_types::site::Site| site.fence.as_ref().is_some_and(|it| it.successor.is_some());
+    let site = map.and_then(|map| Some(map.0.borrow().as_ref()?.site.clone()));
+    let is_standby = site.is_some_and(|site| site.standby.is_some() || is_deposed(&site));
+    match reason.or_else(|| (is_standby && wants("primary")).then(|| "this cluster is a standby".to_owned())) {
         None => (StatusCode::OK, "ready\n").into_response(),
         Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
     }

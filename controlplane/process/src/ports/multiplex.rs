@@ -135,6 +135,10 @@ impl Caller {
     async fn respond(self: Arc<Self>, AdmittedCall { call, place: _place }: AdmittedCall, responses: Responses) {
         let outcome = AssertUnwindSafe(Account::default().scope(self.call(&call))).catch_unwind().await;
         let outcome = outcome.unwrap_or_else(|_| Err(Status::internal("the call failed; see the log of the node")));
+        // Behind a load balancer, a busy stream would otherwise stay with the former primary.
+        if outcome.as_ref().is_err_and(|status| PublicError::from(status).code == Code::Standby) {
+            drop(responses.send(Ok(MultiplexResponse { id: 0, result: Some(Outcome::Closing(true)) })).await);
+        }
         let result = Some(outcome.unwrap_or_else(|status| failure(&status)));
         // Fails if the client has gone.
         drop(responses.send(Ok(MultiplexResponse { id: call.id, result })).await);

@@ -302,6 +302,17 @@ impl View {
                 .collect(),
             shards: map.shards.shards.iter().map(shard).collect(),
             formed: map.shards.is_formed(),
+            site: (!map.site.is_unset()).then(|| phoenixmldb_proto::admin::TopologySite {
+                lineage: map.lineage().to_owned(),
+                standby: map.site.standby.is_some(),
+                takeovers: map.site.takeovers,
+                promoted_ms: map
+                    .shards
+                    .losses
+                    .iter()
+                    .rfind(|loss| loss.is_promotion)
+                    .map_or(0, |loss| loss.accepted_ms),
+            }),
         }
     }
 }

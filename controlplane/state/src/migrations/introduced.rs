@@ -2,6 +2,7 @@
 
 use crate::AccessChange;
 use crate::command::Command;
+use phoenixmldb_access::Permission;
 use phoenixmldb_types::{DirectoryState, Feature, IndexChange, IndexDefinition, IndexScope, IndexType};
 
 enum Introduced {
@@ -16,6 +17,12 @@ fn of_definition(definition: &IndexDefinition) -> u32 {
         IndexType::Text { .. } => 7,
         _ => 6,
     }
+}
+
+/// A wildcard includes the permission too, but an earlier release can read it.
+fn names_replicate(grant: &str) -> bool {
+    let permissions = grant.split(':').next().unwrap_or_default();
+    permissions.split(',').any(|name| Permission::from_name(name.trim()) == Some(Permission::Replicate))
 }
 
 impl Command {
@@ -51,6 +58,12 @@ impl Command {
             | Self::UndeleteContainer { .. }
             | Self::PurgeContainers { .. } => In(13),
             Self::AddLabels { .. } => With(Feature::Labels),
+            Self::ChangeSite { .. } => With(Feature::Standby),
+            Self::ChangeAccess { change: AccessChange::SetRole { grants, .. }, .. }
+                if grants.iter().any(|grant| names_replicate(grant)) =>
+            {
+                With(Feature::Standby)
+            }
             Self::ChangeAccess { change: AccessChange::Provider { .. }, .. } => With(Feature::Providers),
             Self::CreateContainer { shard_key_path: Some(path), .. } if path.has_wildcards() => {
                 With(Feature::WildcardSteps)

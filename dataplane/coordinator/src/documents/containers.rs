@@ -8,7 +8,7 @@ use crate::shards::splits::ask_successors;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::calls::{ComputeDigest, CountDocuments, CountUnindexed, GetRevision, MeasureContainer};
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::transport::{Read, ReadConsistency};
+use phoenixmldb_protocol::transport::Read;
 use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_shard::containers::ContainerList;
 use phoenixmldb_shard::{Outcome, ShardCommand};
@@ -237,7 +237,7 @@ impl Coordinator {
         let deadline = Instant::now() + limit;
         let container = self.find_container(&ContainerName::parse(name)?).await?;
         self.check_all_labels(&container)?;
-        self.check_given_timestamp(at.0, ReadConsistency::Strong, limit).await?;
+        self.check_given_timestamp(at.0, self.default_consistency(), limit).await?;
         self.clone().with_given_timestamp(Some(at.0)).check_snapshot(&container, Read::At(at), None)?;
         let id = container.id;
         let request = &ComputeDigest { container: id, at };

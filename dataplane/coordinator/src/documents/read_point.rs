@@ -3,6 +3,7 @@
 //! ```text
 //!  strong  a new timestamp of the oracle           served by the leader of each shard
 //!  stale   the lowest resolved timestamp of all shards  served by any replica that has resolved it
+//!          on a standby: its safe time
 //!  given   the caller's timestamp instead of either
 //! ```
 //!
@@ -60,6 +61,7 @@ impl Coordinator {
     /// partition the error is [`CoordinatorError::NoQuorum`], which clients do not wait out as they do an election.
     #[boxed]
     pub async fn now(&self, limit: Duration) -> Result<Timestamp, CoordinatorError> {
+        self.check_primary()?;
         let mut asked = self.transport().timestamp(limit);
         let (now, minority) = match tokio::time::timeout(Duration::from_millis(LEADER_POLL_MS_MAX), &mut asked).await {
             Ok(Ok(now)) => return Ok(now),
@@ -82,7 +84,9 @@ impl Coordinator {
         if at == 0 {
             return refused("0 precedes every write; omit the timestamp to read the current state".to_owned());
         }
-        if consistency == ReadConsistency::Strong {
+        if consistency == ReadConsistency::Stale {
+            self.replicated_time(Some(at))?;
+        } else {
             let now = self.now(limit).await?;
             if at > now.0 {
                 return refused(format!("{at} is in the future; the current timestamp is {}", now.0));
@@ -104,6 +108,10 @@ impl Coordinator {
         allow_partial: bool,
     ) -> Result<(ReadPoint, Vec<ShardId>), CoordinatorError> {
         let (router, transport) = (self.router(), self.transport());
+        if let Some(read_ts) = self.replicated_time(at)? {
+            let served = Served { read_ts, node: router.own().to_string(), stale: true, ..Served::default() };
+            return Ok((ReadPoint { read: Read::StaleAt(read_ts), served }, Vec::new()));
+        }
         // Idle shards have old resolved timestamps there. A node that cannot issue a new one still uses them.
         if router.has_all_replicas()
             && let Ok(now) = self.now(deadline.saturating_duration_since(Instant::now())).await

@@ -22,6 +22,8 @@ pub struct VersionsRequest<'a> {
 
 #[derive(Debug)]
 pub struct VersionsPage {
+    /// On a standby: later versions are not known.
+    pub safe_time: Option<Timestamp>,
     /// Newest first, including deletions.
     pub versions: Vec<Version>,
     pub more: bool,
@@ -84,7 +86,7 @@ fn page_of(shards: Vec<ShardVersions>, at: Timestamp, count: usize) -> VersionsP
     let existed_at_floor = at >= floor && versions.get(newer).and_then(Version::as_put).is_some();
     let retained = newer + usize::from(existed_at_floor);
     versions.truncate(retained.min(count));
-    VersionsPage { versions, more: retained > count }
+    VersionsPage { versions, more: retained > count, safe_time: None }
 }
 
 impl Coordinator {
@@ -125,18 +127,23 @@ impl Coordinator {
         Ok(page)
     }
 
-    /// A strong read, so that a client can make a write conditional on the first version.
+    /// A strong read, so that a client can make a write conditional on the first version. A standby also returns its safe time.
     #[boxed]
     pub async fn list_versions<'a>(
         &'a self,
         request: VersionsRequest<'a>,
         limit: Duration,
     ) -> Result<VersionsPage, CoordinatorError> {
+        let safe_time = self.safe_time()?;
         let deadline = Instant::now() + limit;
         let count = page_size("limit", request.count)?;
         let list = |container: MapContainer| async move {
             let name = self.meant_name(&container, request.name, deadline).await?;
-            let at = self.now(limit).await?.min(request.before.unwrap_or(Timestamp::MAX).prev());
+            let at = match safe_time {
+                Some(safe_time) => safe_time,
+                None => self.now(limit).await?,
+            };
+            let at = at.min(request.before.unwrap_or(Timestamp::MAX).prev());
             let scope = VersionScope::Document(name.clone());
             let mut visible = self.visibility_of_past(&container);
             if super::departures::needs_clearing(&container, &visible) {
@@ -151,7 +158,7 @@ impl Coordinator {
                 visible,
                 scope,
                 at,
-                is_stale: false,
+                is_stale: safe_time.is_some(),
                 count: count + 1,
             };
             let ask = |shard| self.call_leader(shard, wanted, deadline);
@@ -167,7 +174,7 @@ impl Coordinator {
                     vec![follow_splits(|| async { ask(self.router().locate(&container, &name)?.id).await }).await?]
                 }
             };
-            Ok(page_of(shards, at, count as usize))
+            Ok(VersionsPage { safe_time, ..page_of(shards, at, count as usize) })
         };
         self.with_container(&ContainerName::parse(request.container)?, list).await
     }

@@ -132,10 +132,12 @@ impl SingleWrite<'_> {
                 | Refusal::Expired
                 | Refusal::Sealed(_)
                 | Refusal::Closed
+                | Refusal::Role
                 | Refusal::Epoch(_),
             )
             | Outcome::Done
             | Outcome::Prepared
+            | Outcome::Reply(_)
             | Outcome::Transaction(_) => CoordinatorError::Internal {
                 what: "writing",
                 reason: "the leader returned a response that does not belong to a write".to_owned(),
@@ -161,6 +163,7 @@ pub(crate) fn conflict_refusal(outcome: &Outcome) -> Option<Refusal> {
             | Refusal::Epoch(_)
             | Refusal::Sealed(_)
             | Refusal::Closed
+            | Refusal::Role
             | Refusal::ContainerDropped(_)
             | Refusal::SchemaChanged(_)
             | Refusal::Forgotten
@@ -175,6 +178,7 @@ pub(crate) fn conflict_refusal(outcome: &Outcome) -> Option<Refusal> {
         | Outcome::Written { .. }
         | Outcome::Done
         | Outcome::Prepared
+        | Outcome::Reply(_)
         | Outcome::Committed(_)
         | Outcome::Transaction(_) => None,
     }

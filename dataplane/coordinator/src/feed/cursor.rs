@@ -19,7 +19,7 @@ fn digest(bytes: impl AsRef<[u8]>) -> u32 {
 /// What all cursors of one feed have in common.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct FeedId {
-    /// A digest of the cluster's incarnation.
+    /// A digest of the cluster's lineage.
     pub(super) cluster: u32,
     pub(super) container: ContainerId,
     /// A digest of the name that the consumer uses, which stays valid for it after a rename.
@@ -30,7 +30,7 @@ pub(super) struct FeedId {
 impl FeedId {
     pub(super) fn new(map: &ClusterMap, container: ContainerId, name: &ContainerName) -> Self {
         let timeline = if planted::on(Bug::FeedSurvivesDataLoss) { 0 } else { map.shards.timeline() };
-        Self { cluster: digest(&map.incarnation), container, name: digest(name.as_str()), timeline }
+        Self { cluster: digest(map.lineage()), container, name: digest(name.as_str()), timeline }
     }
 }
 

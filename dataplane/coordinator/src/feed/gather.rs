@@ -101,6 +101,7 @@ impl Coordinator {
         let lowest = sources.iter().map(|source| (source.changes.resolved, source.shard)).min();
         let (resolved, slowest) = lowest
             .ok_or_else(|| CoordinatorError::Forming { waiting: "shards have not been placed yet".to_owned() })?;
+        let resolved = resolved.min(request.until);
         // Replicas differ in their resolved timestamps, and the feed must not move back.
         let horizon = Position::end_of(resolved).max(request.after.clone());
         sources.retain(|source| source.changes.complete < horizon);

@@ -11,7 +11,7 @@ use content::Selection;
 use cursor::{Cursor, FeedId};
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::error::{CoordinatorError, utc_text};
-use phoenixmldb_protocol::transport::{Position, ReadConsistency, ShardChangesRequest, Version};
+use phoenixmldb_protocol::transport::{Position, ShardChangesRequest, Version};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
 use phoenixmldb_types::{Code, ContainerName, MapContainer, ShardId, Timestamp, boxed};
@@ -129,7 +129,8 @@ impl Coordinator {
         let count = page_size("limit", request.count)?;
         let name = ContainerName::parse(request.container)?;
         let Cursor { feed, position: after } = self.first_cursor(&name, request.start, limit).await?;
-        let container = self.followed_container(feed, &name).await?;
+        let start = after.at;
+        let (container, _) = self.followed_container(feed, start, &name).await?;
         let selection = Selection::new(request.filter, &container.rules.namespaces, request.with_content).await?;
         let prefix = request.prefix.to_owned();
         let mut wanted = ShardChangesRequest {
@@ -147,6 +148,8 @@ impl Coordinator {
                 return Err(CoordinatorError::Control { code: Code::ShuttingDown, message, help });
             }
             let waited = begun.elapsed();
+            // A cursor of a standby's timeline must stay valid when it is promoted.
+            wanted.until = self.safe_time()?.unwrap_or(Timestamp::MAX);
             let mut page = self.gather_changes(&wanted, deadline).await?;
             let mut events = self.select_events(&container, &mut page, &selection, deadline).await?;
             let complete = page.end.complete_ts();
@@ -154,9 +157,8 @@ impl Coordinator {
             wanted.after = page.end;
             if !events.is_empty() || Instant::now() >= wait_until {
                 // A rename or a loss of data may have happened during the wait.
-                self.followed_container(feed, &name).await?;
-                let feed =
-                    FeedId { timeline: feed.timeline, ..FeedId::new(&*self.router().map()?, container.id, &name) };
+                let (_, timeline) = self.followed_container(feed, start, &name).await?;
+                let feed = FeedId { timeline, ..FeedId::new(&*self.router().map()?, container.id, &name) };
                 let end = Cursor { feed, position: wanted.after };
                 add_cursors(&mut events, &end);
                 return Ok(FeedPage { events, cursor: end.text(), complete, more, waited });
@@ -192,7 +194,10 @@ impl Coordinator {
         let map = self.router().map()?;
         let feed = FeedId::new(&map, container.id, name);
         let at = match since {
-            None => self.now(limit).await?,
+            None => match self.safe_time()? {
+                Some(safe_time) => safe_time,
+                None => self.now(limit).await?,
+            },
             Some(since) if !map.shards.is_continuous_since(since) => return Err(lost_commits(feed.timeline)),
             Some(Timestamp::ZERO) => Timestamp::ZERO,
             // Read as a timestamp, a Unix time is decades before any container.
@@ -206,14 +211,20 @@ impl Coordinator {
                     self.check_name_at(&container, since)?;
                 }
                 crate::restores::check_feed(&container, since)?;
-                self.check_given_timestamp(since.0, ReadConsistency::Strong, limit).await.map(|_| since)?
+                self.check_given_timestamp(since.0, self.default_consistency(), limit).await.map(|_| since)?
             }
         };
         Ok(Cursor { feed, position: Position::end_of(at) })
     }
 
-    /// The container of a feed, under whatever name it has now. `name` is the one in the request.
-    async fn followed_container(&self, feed: FeedId, name: &ContainerName) -> Result<MapContainer> {
+    /// The container of a feed, under whatever name it has now. `name` is the one in the request. Also returns the timeline on
+    /// which the feed continues from `position`.
+    async fn followed_container(
+        &self,
+        feed: FeedId,
+        position: Timestamp,
+        name: &ContainerName,
+    ) -> Result<(MapContainer, u64)> {
         let mut map = self.router().map()?;
         let known = FeedId::new(&map, feed.container, name);
         if known.cluster != feed.cluster {
@@ -237,8 +248,10 @@ impl Coordinator {
         let container =
             container.filter(|_| is_visible).ok_or(CoordinatorError::ContainerDropped { container: feed.container })?;
         match FeedId::new(&map, feed.container, name).timeline {
-            at_ms if at_ms != feed.timeline => Err(lost_commits(at_ms)),
-            _ => Ok(container.clone()),
+            at_ms if at_ms != feed.timeline && !map.shards.continues(feed.timeline, position) => {
+                Err(lost_commits(at_ms))
+            }
+            timeline => Ok((container.clone(), timeline)),
         }
     }
 }

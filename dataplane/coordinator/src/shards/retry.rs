@@ -465,6 +465,7 @@ mod tests {
             removed: [].into(),
             settings: Settings::default(),
             security: Default::default(),
+            site: Default::default(),
             access: Arc::default(),
             restores: Default::default(),
             deleted: Default::default(),

@@ -196,7 +196,8 @@ impl Router {
     /// Whether this node has every replica. Its reads then need no other node, so none has to be stale.
     pub(crate) fn has_all_replicas(&self) -> bool {
         self.map().is_ok_and(|map| {
-            map.shards.groups().flat_map(|(_, replicas)| replicas).all(|replica| replica.node == self.own)
+            map.site.standby.is_none()
+                && map.shards.groups().flat_map(|(_, replicas)| replicas).all(|replica| replica.node == self.own)
         })
     }
 

@@ -270,9 +270,11 @@ impl Coordinator {
             Outcome::Done => Ok(None),
             Outcome::Committed(commit) => Ok(Some(commit)),
             Outcome::Refused(Refusal::Forgotten) => Err(CoordinatorError::OutcomeForgotten),
-            Outcome::Written { .. } | Outcome::Refused(_) | Outcome::Prepared | Outcome::Transaction(_) => {
-                Err(CoordinatorError::WriteIdReused)
-            }
+            Outcome::Written { .. }
+            | Outcome::Refused(_)
+            | Outcome::Prepared
+            | Outcome::Reply(_)
+            | Outcome::Transaction(_) => Err(CoordinatorError::WriteIdReused),
         }
     }
 }

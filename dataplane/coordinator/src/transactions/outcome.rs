@@ -103,6 +103,12 @@ impl Coordinator {
                 }
             }
         }
+        self.check_primary()?;
+        if handle.0 < self.router().map()?.site.took_over_at {
+            let reason =
+                "it began before this cluster became the primary; read a document that it has written".to_owned();
+            return Err(CoordinatorError::TransactionUnknown { txn: handle, reason });
+        }
         let deadline = Instant::now() + limit;
         let outcome = self.outcome_on_shards(handle, abort_undecided, deadline).await;
         let Err(CoordinatorError::TransactionAbsent { .. }) = outcome else { return outcome };

@@ -23,6 +23,7 @@ impl Coordinator {
             | Outcome::Refused(_)
             | Outcome::Done
             | Outcome::Prepared
+            | Outcome::Reply(_)
             | Outcome::Committed(_)) => Err(unexpected_outcome(&outcome)),
         }
     }

@@ -281,6 +281,7 @@ impl CommitDriver {
             | Refusal::Moved(_)
             | Refusal::Sealed(_)
             | Refusal::Closed
+            | Refusal::Role
             | Refusal::GivenUp { .. }) => unexpected_outcome(&Outcome::Refused(refusal)),
         }
     }
@@ -448,6 +449,7 @@ impl CommitDriver {
                 | Outcome::Done
                 | Outcome::Prepared
                 | Outcome::Committed(_)
+                | Outcome::Reply(_)
                 | Outcome::Transaction(_)),
             ) => {
                 return Err(unexpected_outcome(&outcome));
@@ -606,7 +608,11 @@ impl CommitDriver {
             Ok(Outcome::Prepared) => Event::Prepared(shard),
             Ok(Outcome::Refused(refusal)) => Event::Refused(shard, refusal),
             Ok(
-                outcome @ (Outcome::Written { .. } | Outcome::Done | Outcome::Committed(_) | Outcome::Transaction(_)),
+                outcome @ (Outcome::Written { .. }
+                | Outcome::Done
+                | Outcome::Committed(_)
+                | Outcome::Reply(_)
+                | Outcome::Transaction(_)),
             ) => Event::Unreachable(unexpected_outcome(&outcome).to_string()),
             Err(error) => {
                 let reason = error.to_string();

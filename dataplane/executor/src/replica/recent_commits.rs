@@ -126,6 +126,18 @@ impl RecentCommits {
         found.into_iter().take(count).map(|(_, key)| Position::of_key(key)).collect::<Result<_, _>>().map(Some)
     }
 
+    /// The keys of all versions above `after` and up to `until`, sorted. `None` when the list does not go back so far.
+    pub(crate) fn keys_between(&self, after: Timestamp, until: Timestamp) -> Option<Vec<Vec<u8>>> {
+        let commits = self.commits.lock();
+        (commits.evicted.values().copied().fold(commits.started_above?, Timestamp::max) <= after).then_some(())?;
+        let newer = commits.versions.iter().rev().take_while(|commit| commit.latest > after);
+        let mut keys = Vec::from_iter(newer.filter(|it| after < it.at && it.at <= until).map(|it| it.key.clone()));
+        drop(commits);
+        keys.sort_unstable();
+        keys.dedup();
+        Some(keys)
+    }
+
     /// Stops listing the versions of a container up to a timestamp for feeds, because some of them no longer exist.
     pub(crate) fn forget_until(&self, container: ContainerId, at: Timestamp) {
         self.commits.lock().forget_until(container, at);

@@ -90,6 +90,12 @@ impl StateChanges {
         self.revisions.get(container, applied_index)
     }
 
+    /// The keys of all versions above `after` and up to `until`, sorted. `None` if they are unknown, or one has been purged.
+    #[must_use]
+    pub fn keys_between(&self, after: Timestamp, until: Timestamp) -> Option<Vec<Vec<u8>>> {
+        self.commits.keys_between(after, until)
+    }
+
     /// The size of all versions that have been recorded.
     #[must_use]
     pub fn written_bytes(&self) -> u64 {

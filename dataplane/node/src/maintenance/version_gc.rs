@@ -12,7 +12,6 @@ use crate::error::failed;
 use crate::limits::{GC_STEPS_MAX, GC_VERSIONS_READ_MAX, SWEEPS_PER_PERIOD_MIN};
 use crate::replicas::Replicas;
 use crate::timestamps::Timestamps;
-use bytes::Bytes;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::limits::COLLECTED_DOCUMENTS_MAX;
@@ -22,7 +21,8 @@ use phoenixmldb_shard::{ShardCommand, meta, safe_point};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::version_gc;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ShardId, Timestamp};
+use phoenixmldb_types::site::Phase;
+use phoenixmldb_types::{ClusterMap, ShardId, Timestamp};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -41,7 +41,8 @@ impl Replicas {
         if is_frozen && !planted::on(Bug::CollectWhileCopying) {
             return Ok(());
         }
-        let pinned = self.pinned(shard, group)?.unwrap_or(Timestamp::MAX);
+        let map = self.map().ok_or(TransportError::NoReplica)?;
+        let pinned = self.pinned(shard, group)?.unwrap_or(Timestamp::MAX).min(self.needed_by_standby(&map, group));
         let mut pass = cursor.gc_pass();
         if pass.next.is_none() {
             // Often enough that removable versions are few beside those that have to stay.
@@ -74,12 +75,23 @@ impl Replicas {
                 histories.into_iter().filter(has_garbage).map(ShardCommand::SetRetention).collect();
             commands.push(ShardCommand::CollectGarbage { below: pass.below, documents: found.documents });
             for command in commands {
-                let proposed = group.propose_as(token, Bytes::from(command.to_bytes())).await;
-                proposed.map_err(|error| self.group_error(group, &error))?;
+                self.propose(group, token, &crate::standby::in_era(&map, command)).await?;
             }
         }
         cursor.save_gc_pass(pass);
         Ok(())
+    }
+
+    /// The oldest timestamp at which a standby reads: this cluster, or the one that follows it. A full disk overrides the latter.
+    fn needed_by_standby(&self, map: &ClusterMap, group: &RaftGroup) -> Timestamp {
+        match (&map.site.standby, &map.site.hold) {
+            (Some(standby), _) => {
+                let oldest = if let Phase::Diverged(common) = standby.phase { Some(common) } else { standby.safe_time };
+                Timestamp::from_ms(oldest.unwrap_or_default().ms().saturating_sub(self.history_ms()))
+            }
+            (None, Some(hold)) if hold.lapse.is_none() && !group.has_full_member() => hold.from,
+            (None, _) => Timestamp::MAX,
+        }
     }
 
     /// The oldest snapshot that the shard keeps for a backup.

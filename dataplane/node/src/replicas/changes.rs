@@ -29,7 +29,7 @@ impl Replicas {
             self.resolve_on_demand(shard, &group, request.after.at).await;
         }
         let guard = self.state_changes(shard).guard();
-        let mut resolved = self.resolved_ts(shard)?;
+        let mut resolved = self.safe_time(shard)?.unwrap_or(Timestamp::MAX).min(self.resolved_ts(shard)?);
         if planted::on(Bug::FeedPastLocks) {
             resolved =
                 resolved.max(meta::timestamp(&*self.kv.snapshot(), shard, MetaTag::LastCommit).unwrap_or_default());

@@ -4,7 +4,7 @@ use parking_lot::Mutex;
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::indexes::{IndexList, ListedIndex};
 use phoenixmldb_store::{KvError, Snapshot, index_state};
-use phoenixmldb_types::{ClusterMap, ContainerId, DeclaredIndex, MapContainer, ShardId};
+use phoenixmldb_types::{ContainerId, DeclaredIndex, MapContainer, ShardId};
 use std::collections::BTreeMap;
 use tokio::sync::Semaphore;
 
@@ -56,9 +56,13 @@ pub(crate) fn listed(index: &DeclaredIndex) -> ListedIndex {
 }
 
 /// Tells a shard of the indexes that have changed since it heard of them.
-pub(crate) fn news(view: &dyn Snapshot, shard: ShardId, map: &ClusterMap) -> Result<Vec<ShardCommand>, KvError> {
+pub(crate) fn news<'a>(
+    view: &dyn Snapshot,
+    shard: ShardId,
+    containers: impl IntoIterator<Item = &'a MapContainer>,
+) -> Result<Vec<ShardCommand>, KvError> {
     let mut commands = Vec::new();
-    for container in map.containers.iter().filter(|container| !container.index_changes.is_none()) {
+    for container in containers.into_iter().filter(|container| !container.index_changes.is_none()) {
         let changes = &container.index_changes;
         if index_state::get(view, shard, container.id)?.is_none_or(|known| known.version < changes.version) {
             commands.push(ShardCommand::DefineIndexes(IndexList {

@@ -110,6 +110,7 @@ pub struct Replicas {
     executor: Arc<Executor>,
     pub(crate) column_builds: ColumnBuilds,
     pub(crate) erasures: erasures::Erasures,
+    pub(crate) sites: crate::standby::remote::Sites,
     feed_windows: FeedWindows,
     counters: Arc<NodeCounters>,
     state_changes: Mutex<HashMap<ShardId, Arc<StateChanges>>>,
@@ -188,6 +189,7 @@ impl Replicas {
             in_flight: Mutex::default(),
             read_indexes: Mutex::default(),
             erasures: erasures::Erasures::default(),
+            sites: Default::default(),
             opened_at: Mutex::default(),
             executor: Executor::new(sizing.document_cache_bytes, auto_index),
             column_builds: ColumnBuilds::new(column_documents_min as u64, sizing.builders),
@@ -264,6 +266,21 @@ impl Replicas {
     /// The cluster map as this node knows it.
     pub(crate) fn map(&self) -> Option<Arc<ClusterMap>> {
         self.map.borrow().clone()
+    }
+
+    /// Waits for a map that is wanted. `None`: none has come in time.
+    pub(crate) async fn map_where(
+        &self,
+        is_wanted: impl Fn(&ClusterMap) -> bool,
+        until: tokio::time::Instant,
+    ) -> Option<Arc<ClusterMap>> {
+        let mut map = self.map.clone();
+        let wanted = map.wait_for(|map| map.as_deref().is_some_and(&is_wanted));
+        tokio::time::timeout_at(until, wanted).await.ok()?.ok()?.clone()
+    }
+
+    pub(crate) fn own_name(&self) -> &NodeName {
+        &self.own
     }
 
     /// The shards with a replica on this node.

@@ -35,6 +35,22 @@ impl Replicas {
         Some(timestamp)
     }
 
+    /// Makes all later timestamps larger than `floor`. Error: this node does not lead the oracle.
+    pub(crate) async fn raise_oracle(&self, floor: Timestamp) -> Result<(), TransportError> {
+        if self.grant(1).await? > floor {
+            return Ok(());
+        }
+        let group = self.groups.get(GroupId::ORACLE).ok_or(TransportError::NoReplica)?;
+        let token = group.leadership().ok_or(TransportError::NotLeader { leader: None })?;
+        let mut allocator = self.allocator.lock().await;
+        let mut state = oracle_state(&*self.kv).map_err(|error| failed(&error))?;
+        state.bound = state.bound.max(floor.next());
+        // The next request begins at the bound, as after an election.
+        *allocator = None;
+        let proposed = group.propose_as(token, Bytes::from(state.to_command())).await;
+        proposed.map(drop).map_err(|error| self.group_error(&group, &error))
+    }
+
     /// Gives out `count` consecutive timestamps and returns the first. Error: this node does not lead the oracle.
     pub async fn grant(&self, count: u32) -> Result<Timestamp, TransportError> {
         let group = self.groups.get(GroupId::ORACLE).ok_or(TransportError::NoReplica)?;

@@ -11,6 +11,26 @@ use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_store::columns;
 
 impl Replicas {
+    /// Proposes a purge of named documents until nothing is left of them. `wrap` gives the command its form in the log.
+    pub(crate) async fn purge_page(
+        &self,
+        leading: Leading<'_>,
+        page: &Purge,
+        wrap: impl Fn(ShardCommand) -> ShardCommand,
+    ) -> Result<(), TransportError> {
+        let Leading { shard, group, token, .. } = leading;
+        while blocking(|| page.is_pending(&*self.kv.snapshot(), shard)).map_err(|error| failed(&error))? {
+            // The children may already have the versions, so the parent ignores the command.
+            if SplitState::load(&*self.kv.snapshot(), shard).map_err(|error| failed(&error))?.is_some() {
+                return Err(TransportError::Overloaded(format!(
+                    "shard {shard} cannot be purged until its split has ended"
+                )));
+            }
+            self.propose(group, token, &wrap(ShardCommand::Purge(page.clone()))).await?;
+        }
+        Ok(())
+    }
+
     pub(super) async fn purge(&self, leading: Leading<'_>, request: Purge) -> Result<Outcome, TransportError> {
         let Leading { shard, group, token, .. } = leading;
         group.read_barrier().await.map_err(|error| self.group_error(group, &error))?;
@@ -19,15 +39,7 @@ impl Replicas {
         let mut after = None;
         loop {
             self.check_serving(shard)?;
-            while blocking(|| page.is_pending(&*self.kv.snapshot(), shard)).map_err(|error| failed(&error))? {
-                // The children may already have the versions, so the parent ignores the command.
-                if SplitState::load(&*self.kv.snapshot(), shard).map_err(|error| failed(&error))?.is_some() {
-                    return Err(TransportError::Overloaded(format!(
-                        "shard {shard} cannot be purged until its split has ended"
-                    )));
-                }
-                self.propose(group, token, &ShardCommand::Purge(page.clone())).await?;
-            }
+            self.purge_page(leading, &page, |command| command).await?;
             page.names = blocking(|| request.page(&*self.kv.snapshot(), shard, after.as_ref()))
                 .map_err(|error| failed(&error))?;
             after = page.names.last().cloned();

@@ -89,6 +89,7 @@ impl Replicas {
                         Err(TransportError::Sealed { .. }) if planted::on(Bug::ReadAfterSeal) => {}
                         checked => checked?,
                     }
+                    super::serving::check_open(&*self.kv.latest(), shard)?;
                     self.resolve_locks_for_reader(shard, &group, scope, at).await
                 };
                 // Both steps may depend on an entry that followers with full disks do not accept.
@@ -100,7 +101,7 @@ impl Replicas {
                 at
             }
             Read::Stale => self.stale_ts(shard, &group)?,
-            Read::StaleAt(at) if self.has_snapshot(shard, at, scope)? => at,
+            Read::StaleAt(at) if self.safe_time(shard)?.is_none() && self.has_snapshot(shard, at, scope)? => at,
             Read::StaleAt(at) => {
                 let resolved = self.resolved_ts(shard)?;
                 if at > resolved {
@@ -198,7 +199,21 @@ impl Replicas {
         if group.is_joining() {
             return Err(TransportError::Unreachable("the replica is new, and is catching up".to_owned()));
         }
-        Ok(resolved)
+        match self.safe_time(shard)? {
+            Some(safe_time) if resolved < safe_time => {
+                Err(TransportError::Unreachable("the replica has not reached the safe time yet".to_owned()))
+            }
+            safe_time => Ok(safe_time.unwrap_or(resolved)),
+        }
+    }
+
+    /// How to read what is not asked for at a timestamp, such as a count.
+    fn present(&self) -> Read {
+        if self.map.borrow().as_ref().is_some_and(|map| map.site.standby.is_some()) {
+            Read::Stale
+        } else {
+            Read::Newest
+        }
     }
 
     /// Tells at which timestamp this replica would serve a stale read now.
@@ -454,7 +469,7 @@ impl Replicas {
         container: ContainerId,
         visible: &Visibility,
     ) -> Result<(u64, u64), TransportError> {
-        let ready = self.prepare_read(shard, Read::Newest, LockScope::Names(container, "")).await?;
+        let ready = self.prepare_read(shard, self.present(), LockScope::Names(container, "")).await?;
         let reader = self.executor.reader(self.ready_replica(shard, ready), container, visible);
         // May read all keys of the container.
         blocking(|| reader.count_all())
@@ -463,13 +478,14 @@ impl Replicas {
     /// A number that changes with every write to these containers on the shard, and with its leader.
     pub async fn revision(&self, shard: ShardId, containers: &[ContainerId]) -> Result<u64, TransportError> {
         let Some((first, others)) = containers.split_first() else { return Ok(0) };
-        let ready = self.prepare_read(shard, Read::Newest, LockScope::Names(*first, "")).await?;
+        let ready = self.prepare_read(shard, self.present(), LockScope::Names(*first, "")).await?;
         let group = self.group(shard)?;
         for container in others {
             self.resolve_locks_for_reader(shard, &group, LockScope::Names(*container, ""), Timestamp::MAX).await?;
         }
         let mut hasher = DefaultHasher::new();
-        self.own.hash(&mut hasher);
+        // On a standby, a write becomes visible with a safe time, and not when it arrives.
+        (&self.own, ready.at).hash(&mut hasher);
         for container in containers {
             self.state_changes(shard).revision(*container, group.applied()).hash(&mut hasher);
             check_view(&*self.kv.latest(), &ready.guard, (shard, *container), Timestamp::MAX)?;
@@ -483,7 +499,7 @@ impl Replicas {
         shard: ShardId,
         container: ContainerId,
     ) -> Result<(u64, u64), TransportError> {
-        let ready = self.prepare_read(shard, Read::Newest, LockScope::Names(container, "")).await?;
+        let ready = self.prepare_read(shard, self.present(), LockScope::Names(container, "")).await?;
         let view = self.kv.snapshot();
         ready.guard.check()?;
         let count = || match tally::newest(&*view, shard, container)? {
@@ -500,7 +516,8 @@ impl Replicas {
         container: ContainerId,
         at: Timestamp,
     ) -> Result<Digest, TransportError> {
-        let ready = self.prepare_read(shard, Read::At(at), LockScope::Names(container, "")).await?;
+        let read = if self.present().is_stale() { Read::StaleAt(at) } else { Read::At(at) };
+        let ready = self.prepare_read(shard, read, LockScope::Names(container, "")).await?;
         let view = self.kv.snapshot();
         check_view(&*view, &ready.guard, (shard, container), at)?;
         run_in_background(|| phoenixmldb_store::statistics::digest(&*view, shard, container, at))
@@ -515,7 +532,7 @@ impl Replicas {
         limit: Duration,
     ) -> Result<ContainerStatistics, TransportError> {
         let begun = tokio::time::Instant::now();
-        let ready = self.prepare_read(shard, Read::Newest, LockScope::Names(container, "")).await?;
+        let ready = self.prepare_read(shard, self.present(), LockScope::Names(container, "")).await?;
         let view = self.kv.snapshot();
         check_view(&*view, &ready.guard, (shard, container), ready.at)?;
         let scanned = blocking(|| ContainerStatistics::scan(&*view, shard, container, &|| begun.elapsed() < limit));
@@ -530,7 +547,7 @@ impl Replicas {
         container: ContainerId,
         indexes: &[IndexKey],
     ) -> Result<Vec<(u64, u64)>, TransportError> {
-        self.prepare_read(shard, Read::Newest, LockScope::Names(container, "")).await?;
+        self.prepare_read(shard, self.present(), LockScope::Names(container, "")).await?;
         let view = self.kv.snapshot();
         let count = |index: &IndexKey| {
             let (unfit, unspecific) = posting::unfit(&*view, &keyspace::container(shard, container), *index)?;

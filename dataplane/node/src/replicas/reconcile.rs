@@ -13,6 +13,7 @@ use crate::limits::{
     FIRST_ENTRY_WAIT_MS, IDLE_ROUND_INTERVAL_MS, INITIALISE_AFTER_MS, RECONCILE_MS, RESOLVED_INTERVAL_MS,
 };
 use crate::machine::{OracleMachine, ShardMachine};
+use crate::standby::in_era;
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_protocol::transport::TransportError;
@@ -20,8 +21,9 @@ use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{GroupError, LeaderToken, Peer, RaftGroup, StateFault};
 use phoenixmldb_shard::retention::{self, ContainerRetention};
 use phoenixmldb_shard::split::SplitCommand;
+use phoenixmldb_shard::standby::Role;
 use phoenixmldb_shard::{ShardCommand, containers, meta, schema_fence};
-use phoenixmldb_store::tally;
+use phoenixmldb_store::{Snapshot, tally};
 use phoenixmldb_types::shard_map::{Replica, Shard};
 use phoenixmldb_types::{ClusterMap, Epoch, GroupId, ShardId};
 use std::collections::{BTreeMap, HashMap};
@@ -64,6 +66,29 @@ impl LastRound {
         // Rounds begin on ticks, and the last one may have been later than this one.
         now >= self.begun + Duration::from_millis(interval_ms - RECONCILE_MS / 2)
     }
+}
+
+/// The commands that tell a shard which containers exist, and with which settings, schemas and indexes.
+fn definitions(view: &dyn Snapshot, placed: &Shard, map: &ClusterMap) -> Vec<ShardCommand> {
+    let (shard, mut commands) = (placed.id, Vec::new());
+    let list = containers::ContainerList::of(map);
+    if list.is_applied(view, shard) == Ok(false) {
+        commands.push(ShardCommand::of_containers(list));
+    }
+    let changed = map.containers.iter().filter(|one| {
+        retention::is_outdated(view, shard, one) == Ok(true)
+            || retention::is_needed_by_indexes(view, shard, one) == Ok(true)
+    });
+    commands.extend(changed.map(|one| ShardCommand::SetRetention(ContainerRetention::of(one))));
+    let fenced = map.containers.iter().filter(|one| one.rules.schema_revision > 0);
+    let fenced = fenced.filter(|one| one.partitioner().range().overlaps(placed.range));
+    for (container, revision) in fenced.map(|one| (one.id, one.rules.schema_revision)) {
+        if schema_fence::is_below(view, shard, container, revision) == Ok(true) {
+            commands.push(ShardCommand::FenceSchemas { container, revision, drain_below: Default::default() });
+        }
+    }
+    commands.extend(index_builds::news(view, shard, &map.containers).unwrap_or_default());
+    commands
 }
 
 impl Replicas {
@@ -112,7 +137,7 @@ impl Replicas {
                     self.feed_windows.evict_idle();
                     self.route_around_demoted_nodes(&known);
                 }
-                let announces = !led.is_empty() && self.is_distributed(&known);
+                let announces = !led.is_empty() && known.site.standby.is_none() && self.is_distributed(&known);
                 if announces && (is_new_second || has_new_shard) {
                     let (this, timestamps) = (self.clone(), timestamps.clone());
                     tokio::spawn(async move { this.announce_resolved(led, &timestamps).await });
@@ -261,6 +286,8 @@ impl Replicas {
             self.lead_in_transition(leading, map).await;
             return false;
         }
+        // The map or the shard may still have an earlier role. The containers of one then mean nothing to the other.
+        let is_in_step = Role::load(&*self.kv.latest(), shard).is_ok_and(|role| role.agrees_with(&map.site));
         let commands = {
             let view = self.kv.snapshot();
             let mut commands = Vec::new();
@@ -268,26 +295,12 @@ impl Replicas {
             if known.is_none_or(|(epoch, _)| epoch < placed.epoch) {
                 commands.push(ShardCommand::Configure { epoch: placed.epoch, range: placed.range });
             }
-            let list = containers::ContainerList::of(map);
-            if list.is_applied(&*view, shard) == Ok(false) {
-                commands.push(ShardCommand::of_containers(list));
+            if is_in_step {
+                commands.extend(definitions(&*view, placed, map).into_iter().map(|command| in_era(map, command)));
             }
             if known.is_none() && tally::are_kept(&*view, shard) == Ok(false) {
                 commands.push(ShardCommand::StartTallies);
             }
-            let changed = map.containers.iter().filter(|one| {
-                retention::is_outdated(&*view, shard, one) == Ok(true)
-                    || retention::is_needed_by_indexes(&*view, shard, one) == Ok(true)
-            });
-            commands.extend(changed.map(|one| ShardCommand::SetRetention(ContainerRetention::of(one))));
-            let fenced = map.containers.iter().filter(|one| one.rules.schema_revision > 0);
-            let fenced = fenced.filter(|one| one.partitioner().range().overlaps(placed.range));
-            for (container, revision) in fenced.map(|one| (one.id, one.rules.schema_revision)) {
-                if schema_fence::is_below(&*view, shard, container, revision) == Ok(true) {
-                    commands.push(ShardCommand::FenceSchemas { container, revision, drain_below: Default::default() });
-                }
-            }
-            commands.extend(index_builds::news(&*view, shard, map).unwrap_or_default());
             commands
         };
         for command in commands {
@@ -300,6 +313,9 @@ impl Replicas {
         if map.shards.split_of(shard).is_none_or(|split| split.parent != shard) {
             self.fail_back(group, placed, token.term).await;
         }
+        if !is_in_step {
+            return false;
+        }
         let is_maintained = self.maintain(shard, group, token, timestamps).await;
         let was_unresolved = self.log_resolved(shard, group, token, timestamps).await;
         if let Some(split) = map.shards.split_of(shard).filter(|split| split.parent == shard && !split.is_canceled) {
@@ -307,6 +323,7 @@ impl Replicas {
             futures::join!(self.drive_split(leading, split), self.build_derived_data(shard, group, token));
             return false;
         }
+        let is_maintained = self.mirror_removals(leading, map).await && is_maintained;
         let was_indexed = self.build_derived_data(shard, group, token).await;
         let is_preferred = placed.replicas.first().is_some_and(|first| first.node == self.own);
         let is_building = map.containers.iter().any(|container| container.index_changes.is_building());

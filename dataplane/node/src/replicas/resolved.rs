@@ -12,6 +12,7 @@ use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, Watermark};
+use phoenixmldb_shard::standby::Role;
 use phoenixmldb_shard::txn::lock;
 use phoenixmldb_shard::{ShardCommand, meta};
 use phoenixmldb_store::KvError;
@@ -28,7 +29,11 @@ impl Replicas {
 
     /// The newest resolved timestamp of the replica, logged or announced; zero if it knows none.
     pub(crate) fn newest_resolved(&self, shard: ShardId) -> Result<Timestamp, KvError> {
-        Ok(meta::timestamp(&*self.kv.latest(), shard, MetaTag::Resolved)?.max(self.announced_resolved(shard)))
+        let view = self.kv.latest();
+        // An announcement is about the commits of this cluster.
+        let announced =
+            if Role::load(&*view, shard)?.is_copy() { Timestamp::ZERO } else { self.announced_resolved(shard) };
+        Ok(meta::timestamp(&*view, shard, MetaTag::Resolved)?.max(announced))
     }
 
     /// A node with all replicas serves stale reads from the current state, and needs no timestamps for idle shards.
@@ -47,7 +52,7 @@ impl Replicas {
         let has_new_commit = {
             let view = self.kv.latest();
             let at = |tag| meta::timestamp(&*view, shard, tag).unwrap_or_default();
-            at(MetaTag::LastCommit) > at(MetaTag::Resolved)
+            at(MetaTag::LastCommit) > at(MetaTag::Resolved) && serving::check_open(&*view, shard).is_ok()
         };
         // Waits for registered writes that may commit at or below `ts`. Writes that register later get larger timestamps.
         if has_new_commit
@@ -75,6 +80,17 @@ impl Replicas {
 
     /// Takes the same steps as a strong read at `ts`, but stays below the locks instead of resolving them.
     pub(super) async fn resolve(
+        &self,
+        shard: ShardId,
+        group: &RaftGroup,
+        ts: Timestamp,
+    ) -> Result<Watermark, TransportError> {
+        let watermark = self.settled_below(shard, group, ts).await?;
+        serving::check_open(&*self.kv.latest(), shard).map(|()| watermark)
+    }
+
+    /// As [`Self::resolve`], but only for the commits of this cluster, which may have handed its role to another.
+    pub(crate) async fn settled_below(
         &self,
         shard: ShardId,
         group: &RaftGroup,

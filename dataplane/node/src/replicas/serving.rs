@@ -1,23 +1,36 @@
-//! Turns requests away from a shard that a split has sealed, or has not opened yet.
+//! Turns requests away from a shard that a split has sealed or has not opened yet, and those that its role rules out.
 
 use super::Replicas;
 use crate::error::failed;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_shard::split::SplitState;
+use phoenixmldb_shard::standby::{Duty, Role};
 use phoenixmldb_shard::{Outcome, Refusal};
 use phoenixmldb_store::Snapshot;
-use phoenixmldb_types::ShardId;
+use phoenixmldb_types::{ShardId, Timestamp};
 
 pub(crate) fn check(view: &dyn Snapshot, shard: ShardId) -> Result<(), TransportError> {
     let state = SplitState::load(view, shard).map_err(|error| failed(&error))?;
     state.and_then(|state| state.refusal()).map_or(Ok(()), |refusal| check_refusal(&refusal))
 }
 
-/// Fails if a split caused the refusal, so that the caller retries instead of reporting it.
+/// Fails unless the shard has all commits of its hashes, which a strong read needs.
+pub(crate) fn check_open(view: &dyn Snapshot, shard: ShardId) -> Result<(), TransportError> {
+    match Role::load(view, shard).map_err(|error| failed(&error))?.duty {
+        Duty::Open => Ok(()),
+        Duty::Fenced | Duty::Reverting | Duty::Following => check_refusal(&Refusal::Role),
+    }
+}
+
+/// Fails if a split or the role of the shard caused the refusal, so that the caller retries instead of reporting it.
 fn check_refusal(refusal: &Refusal) -> Result<(), TransportError> {
     match refusal {
         Refusal::Sealed(epoch) => Err(TransportError::Sealed { epoch: *epoch }),
         Refusal::Closed => Err(TransportError::Opening),
+        // A coordinator that knows that the cluster is a standby says so itself.
+        Refusal::Role => {
+            Err(TransportError::Overloaded("the role of the primary is moving between two clusters".to_owned()))
+        }
         _ => Ok(()),
     }
 }
@@ -36,6 +49,17 @@ impl Replicas {
     /// commit only above every timestamp that was issued before.
     pub(crate) fn check_serving(&self, shard: ShardId) -> Result<(), TransportError> {
         check(&*self.kv.latest(), shard)
+    }
+
+    /// The safe time, if the cluster is a standby. Error: the replica has another role than the map of this node says.
+    pub(crate) fn safe_time(&self, shard: ShardId) -> Result<Option<Timestamp>, TransportError> {
+        let role = Role::load(&*self.kv.latest(), shard).map_err(|error| failed(&error))?;
+        let map = self.map.borrow();
+        let site = &map.as_ref().ok_or(TransportError::NoReplica)?.site;
+        if !role.agrees_with(site) {
+            return Err(TransportError::Unreachable("the replica is changing its role".to_owned()));
+        }
+        Ok(site.standby.as_ref().map(|standby| standby.safe_time.unwrap_or_default()))
     }
 
     /// Whether the map says that the shard is the parent or a child of a running split, or that it is retired.

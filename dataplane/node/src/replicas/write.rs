@@ -172,11 +172,15 @@ impl Replicas {
                 let view = self.kv.snapshot();
                 guard.check()?;
                 serving::check(&*view, shard)?;
+                serving::check_open(&*view, shard)?;
                 apply(&mut Overlay::new(&*view), shard, &command).map_err(|error| failed(&error))
             }
             // Nobody sees these blocks, so they need neither a latch nor a timestamp.
             ShardCommand::Upload(UploadCommand::Add { .. } | UploadCommand::Cancel { .. }) => {
                 self.while_leading(leading, self.propose(&group, token, &command)).await
+            }
+            ShardCommand::Standby(era, step) => {
+                self.while_leading(leading, Box::pin(self.standby_step(leading, era, step))).await
             }
             ShardCommand::Purge(purge) => self.while_leading(leading, Box::pin(self.purge(leading, purge))).await,
             ShardCommand::Columns(ColumnCommand::Build(container))

@@ -118,6 +118,7 @@ impl ChangeRpc {
                 .map(|version| version_to_wire(version, container, coordinator.caller()))
                 .collect(),
             more: page.more,
+            safe_timestamp: page.safe_time.map(|at| at.0),
         }))
     }
 }

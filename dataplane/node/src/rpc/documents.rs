@@ -218,7 +218,7 @@ impl DocumentRpc {
         let limit = limit(&request);
         let coordinator = for_caller(&self.coordinator, &request)?;
         let GetDocumentsRequest { container, names, consistency, at_timestamp } = request.into_inner();
-        let consistency = consistency_from_wire(consistency);
+        let consistency = consistency_from_wire(consistency, &coordinator)?;
         let asked = GetManyRequest { container: &container, names: &names, consistency, at: at_timestamp };
         let (entries, served) = coordinator.get_documents(asked, limit).await.map_err(status)?;
         Ok(Response::new(GetDocumentsResponse {
@@ -256,7 +256,7 @@ impl DocumentRpc {
         note_document(&request, |asked| (&asked.container, &asked.name));
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
-        let how = consistency_from_wire(request.consistency);
+        let how = consistency_from_wire(request.consistency, &coordinator)?;
         let asked = GetRequest {
             container: &request.container,
             name: &request.name,
@@ -303,7 +303,7 @@ impl DocumentRpc {
         note_document(&request, |asked| (&asked.container, &asked.name));
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
-        let how = consistency_from_wire(request.consistency);
+        let how = consistency_from_wire(request.consistency, &coordinator)?;
         let asked = GetRequest {
             container: &request.container,
             name: &request.name,
@@ -345,8 +345,8 @@ impl DocumentRpc {
             prefix: &request.prefix,
             delimiter: &request.delimiter,
             count: request.page_size,
-            token: page_token::unbind(&request.page_token, &map.incarnation)?,
-            consistency: consistency_from_wire(request.consistency),
+            token: page_token::unbind(&request.page_token, map.lineage())?,
+            consistency: consistency_from_wire(request.consistency, &coordinator)?,
             at: request.at_timestamp,
         };
         let listed = coordinator.list_documents(asked, limit).await;
@@ -354,7 +354,7 @@ impl DocumentRpc {
         Ok(Response::new(ListDocumentsResponse {
             documents: listed.documents.into_iter().map(|info| document_to_wire(info, coordinator.caller())).collect(),
             folders: listed.folders,
-            next_page_token: page_token::bind(listed.next, &map.incarnation),
+            next_page_token: page_token::bind(listed.next, map.lineage()),
             read: self.read_info(&listed.served),
         }))
     }

@@ -1,7 +1,7 @@
 //! Binds the page tokens of lists to the life of a cluster that gave them out.
 //!
 //! ```text
-//! 463241.3/o1.xml ␟ 0b7cbd7a-0a3a-45d5-8b21-5e6b41e3ab11   what the coordinator gives, and the cluster's incarnation
+//! 463241.3/o1.xml ␟ 0b7cbd7a-0a3a-45d5-8b21-5e6b41e3ab11   what the coordinator gives, and the cluster's lineage
 //! ```
 //!
 //! Documents may be restored into a new cluster, whose containers can have the same numbers. Nothing is there at the
@@ -13,14 +13,14 @@ use tonic::Status;
 /// Stands between the two parts: U+001F, the unit separator.
 const SEPARATOR: char = '\u{1f}';
 
-pub(super) fn bind(token: String, incarnation: &str) -> String {
-    if token.is_empty() || incarnation.is_empty() { token } else { format!("{token}{SEPARATOR}{incarnation}") }
+pub(super) fn bind(token: String, lineage: &str) -> String {
+    if token.is_empty() || lineage.is_empty() { token } else { format!("{token}{SEPARATOR}{lineage}") }
 }
 
 /// The coordinator's part of a token. Error: the token is from another cluster.
-pub(super) fn unbind<'a>(token: &'a str, incarnation: &str) -> Result<&'a str, Status> {
+pub(super) fn unbind<'a>(token: &'a str, lineage: &str) -> Result<&'a str, Status> {
     let (own, issuer) = token.rsplit_once(SEPARATOR).unwrap_or((token, ""));
-    if token.is_empty() || issuer == incarnation {
+    if token.is_empty() || issuer == lineage {
         return Ok(own);
     }
     Err(invalid(

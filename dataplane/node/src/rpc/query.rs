@@ -24,6 +24,7 @@ use phoenixmldb_proto::v1::{
 use phoenixmldb_proto::violations;
 use phoenixmldb_protocol::items::Style;
 use phoenixmldb_protocol::query_info::{QueryId, QueryInfo};
+use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_query::limits::{ENDPOINT_VARIABLES_BYTES_MAX, VARIABLES_BYTES_MAX};
 use phoenixmldb_query::{
     BulkLimits, BulkProgress, BulkRequest, BulkState, Hint, QueryCoordinator, QueryRequest, ResultPart, Summary, Value,
@@ -69,8 +70,9 @@ impl QueryRpc {
         let (limit, peer_address) = (limits.time_for(context.timeout), context.client_address());
         let RequestContext { coordinator, endpoint, invocation, .. } = context;
         let ExecuteRequest { query, variables, options, accepts_packed: is_packed, profile } = request.into_inner();
+        let consistency = consistency_from_wire(options.as_ref().map_or(0, |it| it.consistency), &coordinator)?;
         let query = query_from_wire(query, variables, options, invocation, self.clock.wall_ms())?;
-        let query = limits.apply(QueryRequest { peer_address, endpoint, profile, ..query });
+        let query = limits.apply(QueryRequest { peer_address, endpoint, profile, consistency, ..query });
         let parts =
             self.coordinator.with(coordinator).query(query, limit).await.map_err(|error| limits.status(error))?;
         let (counters, clock) = (self.counters.clone(), self.clock.clone());
@@ -135,7 +137,11 @@ pub(super) fn query_from_wire(
         max_results: options.max_results,
         truncate: options.truncate,
         at: options.at_timestamp,
-        consistency: consistency_from_wire(options.consistency),
+        consistency: if options.consistency == i32::from(phoenixmldb_proto::v1::Consistency::Stale) {
+            ReadConsistency::Stale
+        } else {
+            ReadConsistency::Strong
+        },
         shard_key: options.shard_key,
         allow_partial: options.allow_partial,
         collation: Some(options.collation).filter(|uri| !uri.is_empty()),

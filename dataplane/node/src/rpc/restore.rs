@@ -150,7 +150,7 @@ impl RestoreService for RestoreRpc {
         let wanted = HistoryRequest {
             container,
             at: Timestamp(*at_timestamp),
-            consistency: consistency_from_wire(*consistency),
+            consistency: consistency_from_wire(*consistency, &self.coordinator)?,
             after: after.as_ref().map(position).transpose().map_err(|error| invalid("after", error))?,
             // Set only by the task that writes a volume of a backup.
             range: request.extensions().get::<HashRange>().copied().unwrap_or(HashRange::ALL),

@@ -4,7 +4,7 @@ use crate::error::check_memory;
 use crate::error::status;
 use phoenixmldb_access::Caller;
 use phoenixmldb_coordinator::documents::DocumentInfo;
-use phoenixmldb_coordinator::{CoordinatorError, ReadConsistency};
+use phoenixmldb_coordinator::{Coordinator, CoordinatorError, ReadConsistency};
 use phoenixmldb_proto::v1::{self, Consistency, DocumentFormat, ReadInfo};
 use phoenixmldb_proto::{PublicError, violations};
 use phoenixmldb_protocol::transport::Served;
@@ -78,10 +78,14 @@ pub(super) fn author_to_wire(author: Option<&Author>, container: &str, caller: &
     Some(v1::Author { id: author.id().to_owned(), name: author.name().to_owned() })
 }
 
-pub(super) fn consistency_from_wire(wire: i32) -> ReadConsistency {
+/// Error: the read asks a standby for strong consistency.
+pub(super) fn consistency_from_wire(wire: i32, coordinator: &Coordinator) -> Result<ReadConsistency, Status> {
     match Consistency::try_from(wire) {
-        Ok(Consistency::Strong | Consistency::Unspecified) | Err(_) => ReadConsistency::Strong,
-        Ok(Consistency::Stale) => ReadConsistency::Stale,
+        Ok(Consistency::Unspecified) => Ok(coordinator.default_consistency()),
+        Ok(Consistency::Strong) | Err(_) => {
+            coordinator.check_primary().map(|()| ReadConsistency::Strong).map_err(status)
+        }
+        Ok(Consistency::Stale) => Ok(ReadConsistency::Stale),
     }
 }
 

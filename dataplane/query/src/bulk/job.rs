@@ -167,7 +167,7 @@ impl QueryCoordinator {
         let mut fingerprint = Fingerprint::of("bulk update");
         fingerprint.field(&update.request.text).field(encoded_variables).field(&update.request.default_container);
         fingerprint.field(shard_key).field(&start_after);
-        fingerprint.field(&self.router().map()?.incarnation).number(Some(container.id.0));
+        fingerprint.field(self.router().map()?.lineage()).number(Some(container.id.0));
         // With other namespaces, the remaining batches would run a different query.
         for (prefix, uri) in &update.namespaces.bindings {
             fingerprint.field(prefix.as_str()).field(uri.as_str());

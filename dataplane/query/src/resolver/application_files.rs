@@ -3,7 +3,6 @@
 use crate::resolver::reader::{ClusterReader, Fetched};
 use parking_lot::Mutex;
 use phoenixmldb_access::Call;
-use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_protocol::trees::unreadable;
 use phoenixmldb_types::xquery_module::STATIC_CONTAINER;
 use phoenixmldb_xdm::error::{Result, fail, quoted};
@@ -28,8 +27,9 @@ async fn fetch(reader: &ClusterReader, document: &str) -> Fetched<Option<Vec<u8>
     let coordinator = reader.coordinator.for_call(&Call::unrestricted());
     let deadline = reader.scope.deadline;
     let limit = deadline.saturating_duration_since(Instant::now());
-    let found =
-        coordinator.get_document(STATIC_CONTAINER, document, ReadConsistency::Strong, None, true, limit).await?;
+    let found = coordinator
+        .get_document(STATIC_CONTAINER, document, coordinator.default_consistency(), None, true, limit)
+        .await?;
     let Some((info, Some(content))) = found.document else { return Ok(None) };
     phoenixmldb_memory::expect(info.stored.bytes)?;
     coordinator.whole(&info, content, deadline).await?.to_binary().map(Some).map_err(unreadable)

@@ -5,7 +5,7 @@
 //! | a put, with its blocks and index entries | the child with its hash |
 //! | a put whose predecessor is in another child | also that child, as a deletion |
 //! | a deletion | the child of the put before it |
-//! | sessions, transactions, index states, retention, schema fences, the list of containers | every child |
+//! | sessions, transactions, index states, retention, schema fences, the list of containers, the role | every child |
 //! | requests for erasure | every child, once the parent is sealed |
 //!
 //! Keys are visited in descending order, which yields the versions of a document from the oldest to the newest. Each page
@@ -17,6 +17,7 @@ use crate::containers::ContainerList;
 use crate::erasure::Erasure;
 use crate::limits::{SPLIT_CHUNK_BYTES, SPLIT_PAGE_KEYS_MAX};
 use crate::meta::timestamp;
+use crate::standby::Role;
 use phoenixmldb_store::codec::Writer;
 use phoenixmldb_store::content::{self, DamagedBlock};
 use phoenixmldb_store::index_state::IndexState;
@@ -27,7 +28,7 @@ use phoenixmldb_store::{Cf, KvError, Snapshot};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::document_hash;
 use phoenixmldb_types::value_directory::placing_part;
-use phoenixmldb_types::{ClusterMap, ContainerId, DocumentName, ShardId, Split, Timestamp};
+use phoenixmldb_types::{ClusterMap, ContainerId, DocumentName, MapContainer, ShardId, Split, Timestamp};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -199,6 +200,8 @@ impl PageBuilder<'_> {
             return answer;
         }
         let answer = match self.map.stored_containers().find(|known| known.id == container.base()) {
+            // So does a standby when it copies a new container.
+            _ if Role::load(self.view, self.split.parent).is_ok_and(Role::is_copy) => true,
             Some(known) => self.map.atomic_restore(&known.name).is_some() || known.restored_at > Some(at),
             None => container.base().0 >= self.map.next_container,
         };
@@ -242,14 +245,20 @@ impl PageBuilder<'_> {
         let before = mvcc::record_at(self.view, document, Timestamp(commit_ts.0.saturating_sub(1)))?;
         let before = before.and_then(Record::into_put);
         let child_of = |info: Option<&VersionInfo>| {
-            // A directory entry stores the hash of its document, and is itself placed by name.
-            let hash = info.and_then(|info| info.placed_by).filter(|_| !container.is_directory()).unwrap_or(name_hash);
+            let hash = placing_hash(container, info, name_hash);
             // The hash is outside the parent only for a deletion whose put has been collected, which any child may get.
             self.split.children.iter().position(|child| child.range.contains(hash)).unwrap_or(0)
         };
         let former_child = child_of(before.as_ref());
         let item = |version| Item::Version { container, name: name.clone(), version: Box::new(version) };
         let Record::Put(info) = &record else {
+            // A standby that has not received it finds it only in the child that has the hash of its copy, which a purge has made
+            // unknown.
+            let is_keyed = || self.map.stored_containers().any(|known| known.id == container && known.is_keyed());
+            if before.is_none() && self.map.site.hold.as_ref().is_some_and(|hold| commit_ts > hold.from) && is_keyed() {
+                self.page.push_to_all(&item(CopiedVersion::bare(record)), key.len());
+                return Ok(true);
+            }
             self.page.push(former_child, item(CopiedVersion::bare(record)), key.len());
             return Ok(true);
         };
@@ -293,8 +302,7 @@ impl PageBuilder<'_> {
     fn name_hash(&mut self, container: ContainerId, name: &DocumentName) -> Result<Option<u64>, ExportError> {
         match self.map.stored_containers().find(|known| known.id == container.base()) {
             Some(known) if planted::on(Bug::SplitByCurrentName) => Ok(Some(document_hash(&known.name, name))),
-            Some(known) if container.holds_values() => Ok(Some(known.partitioner().hash(placing_part(name.as_str())))),
-            Some(known) => Ok(Some(known.partitioner().hash(name.as_str()))),
+            Some(known) => Ok(Some(name_hash(known, container, name))),
             None if container.base().0 >= self.map.next_container => Err(ExportError::UnknownContainer(container)),
             None => {
                 if !std::mem::replace(&mut self.has_map_containers, true) {
@@ -305,6 +313,17 @@ impl PageBuilder<'_> {
             }
         }
     }
+}
+
+/// The hash by which a name is placed. `container` is `known`, or one of its directories.
+pub(crate) fn name_hash(known: &MapContainer, container: ContainerId, name: &DocumentName) -> u64 {
+    known.partitioner().hash(if container.holds_values() { placing_part(name.as_str()) } else { name.as_str() })
+}
+
+/// The hash that decides the shard of a version.
+pub(crate) fn placing_hash(container: ContainerId, info: Option<&VersionInfo>, name_hash: u64) -> u64 {
+    // A directory entry stores the hash of its document, and is itself placed by name.
+    info.and_then(|info| info.placed_by).filter(|_| !container.is_directory()).unwrap_or(name_hash)
 }
 
 /// What every child needs before the versions of a pass: which containers and indexes exist.
@@ -327,6 +346,7 @@ pub fn shared_items(view: &dyn Snapshot, parent: ShardId) -> Result<Vec<Item>, K
         let (key, value) = pair?;
         items.push(Item::Pair { cf: Cf::Meta, key: key[SHARD_BYTES..].to_vec(), value: Some(value.to_vec()) });
     }
+    items.extend(Role::inheritance(view, parent)?);
     Ok(items)
 }
 

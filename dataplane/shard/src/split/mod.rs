@@ -17,6 +17,7 @@ mod steps;
 pub use command::{Import, Inheritance, Item, SplitCommand};
 pub use dirty_keys::{DirtyKeys, KeySet};
 pub use export::{ExportError, Page, Pass, erasure_item, inheritance, shared_items};
+pub(crate) use export::{name_hash, placing_hash};
 pub use state::{Fence, Progress, SplitState};
 pub use steps::is_drained;
 pub(crate) use steps::{apply, thaw};

@@ -489,7 +489,7 @@ impl World {
             Outcome::Refused(refusal) => self.show_refusal(refusal),
             Outcome::Transaction(status) => show_status(*status),
             Outcome::Committed(commit) => format!("recorded commit at {}", commit.commit_ts.0),
-            Outcome::Done => "done".to_owned(),
+            Outcome::Done | Outcome::Reply(_) => "done".to_owned(),
         }
     }
 

@@ -273,6 +273,7 @@ async fn alerts_hold_in_their_state_and_never_in_a_healthy_cluster() {
     let elsewhere = OVER_A_PERIOD
         .iter()
         .chain(&["PhoenixmlDbDiskFilling", "PhoenixmlDbCertificateExpiring"])
+        .chain(&["PhoenixmlDbStandbyBehind", "PhoenixmlDbStandbyStopped"])
         .map(|name| (*name).to_owned());
     let all: BTreeSet<String> = files::alerts().into_iter().map(|alert| alert.name).collect();
     assert_eq!(seen.into_iter().chain(elsewhere).collect::<BTreeSet<_>>(), all, "every alert is tested");

@@ -2,6 +2,7 @@
 
 use super::steps::{LIMIT, coordinator, eventually, put};
 use crate::world::World;
+use futures::StreamExt;
 use phoenixmldb_access::{Call, Caller, Grant, Permission, Permissions, Rights};
 use phoenixmldb_coordinator::PutRequest;
 use phoenixmldb_protocol::transport::ReadConsistency;
@@ -83,14 +84,15 @@ pub(super) async fn a_cache_keeps_callers_apart(world: Arc<World>) {
 
 pub(super) async fn a_join_reads_with_the_labels_of_its_caller(world: Arc<World>) {
     let admin = administrator(&world).await;
-    for number in 0..4 * DOCUMENTS {
-        // The shards of the larger container fetch the smaller one.
-        let content = format!("<a t='{}'>{}</a>", number % DOCUMENTS, "x".repeat(200));
-        admin.put_document(put("outer", &number.to_string(), &content, true), LIMIT).await.unwrap();
-    }
+    // With up to 1,000 documents on this side, the coordinator would look their partners up instead.
+    let store_outer = async |number: usize| {
+        let (name, content) = (number.to_string(), format!("<a t='{}'/>", number % DOCUMENTS));
+        admin.put_document(put("outer", &name, &content, true), LIMIT).await.unwrap();
+    };
+    futures::stream::iter(0..50 * DOCUMENTS).for_each_concurrent(50, store_outer).await;
     let query =
         "sum(for $a in collection('outer')/a, $o in collection('c')/o where $a/@t = $o/t return xs:integer($o/t))";
-    assert_answers(&admin, query, "1104", "528").await;
+    assert_answers(&admin, query, &(50 * 276).to_string(), &(50 * 132).to_string()).await;
 }
 
 pub(super) async fn an_index_counts_only_visible_documents(world: Arc<World>) {

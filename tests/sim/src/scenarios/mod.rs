@@ -30,6 +30,7 @@ use crate::history::History;
 use crate::monitor::monitor;
 use crate::panics;
 use crate::run::in_simulated_time;
+use crate::sites;
 use crate::world::{ClusterConfig, World};
 use phoenixmldb_types::planted::Bug;
 use phoenixmldb_types::{GroupId, ShardId};
@@ -190,6 +191,11 @@ pub fn run(bug: Bug) -> Vec<String> {
         Bug::LeadByHeartbeats => play(PLAIN_SEED, links::a_leader_whose_large_packets_vanish_is_replaced),
         Bug::FailBackBehindBrokenLink => play(PLAIN_SEED, links::leaders_stay_where_every_node_reaches_them),
         Bug::ChangeByCaller => play(PLAIN_SEED, membership::a_change_of_voters_outlasts_its_caller),
+        Bug::ExportPastLocks => sites::abandoned_commit().violations,
+        Bug::SafeTimeAheadOfShard
+        | Bug::RevertKeepsVersions
+        | Bug::RevertLeavesPostingsRetired
+        | Bug::SwitchoverWithoutSessions => sites::run(PLAIN_SEED, sites::Trouble::SlowShards, false).violations,
         Bug::EndMoveUnconfirmed | Bug::VoteGoesFirst => {
             let cluster = ClusterConfig { nodes: 5, controllers: true, ..ClusterConfig::default() };
             play_on(cluster, PLAIN_SEED, membership::a_node_leaves_only_after_its_successors_vote)

@@ -11,6 +11,8 @@ use std::collections::BTreeSet;
 /// The first nodes found the control group. Later its votes move to others.
 pub(crate) const CONTROLLERS: u64 = 3;
 
+pub const FIRST_SITE: &str = "sim";
+
 /// The container that most clients use.
 pub const CONTAINER: &str = "sim";
 
@@ -49,6 +51,8 @@ pub struct ClusterConfig {
     pub column_documents_min: usize,
     /// Changes the settings with which the cluster forms.
     pub settings: fn(&mut Settings),
+    /// The incarnation. Only [`FIRST_SITE`] begins with containers.
+    pub site: &'static str,
 }
 
 impl Default for ClusterConfig {
@@ -68,6 +72,7 @@ impl Default for ClusterConfig {
             column_documents_min: phoenixmldb_node::limits::COLUMN_DOCUMENTS_MIN,
             settings: |_| {},
             history_ms: 4_000,
+            site: FIRST_SITE,
         }
     }
 }
@@ -196,7 +201,7 @@ pub(super) fn cluster_map(config: ClusterConfig, settings: Settings) -> ClusterM
     let containers: Vec<_> = (1..).zip(containers()).map(|(id, (name, path))| container(id, name, path)).collect();
     ClusterMap {
         cluster_id: cluster_id(),
-        incarnation: "sim".to_owned(),
+        incarnation: config.site.to_owned(),
         version: 1,
         shards: ShardMap { epoch: Epoch(1), shards: shards.collect(), clock: place(1), ..ShardMap::default() },
         nodes: (1..=config.nodes).map(|id| map_node(node_name(id), id, config.zones)).collect(),
@@ -205,6 +210,7 @@ pub(super) fn cluster_map(config: ClusterConfig, settings: Settings) -> ClusterM
         containers,
         settings,
         security: Default::default(),
+        site: Default::default(),
         access: std::sync::Arc::default(),
         restores: Default::default(),
         deleted: Default::default(),

@@ -78,7 +78,7 @@ fn membership(config: ClusterConfig, own: u64) -> Membership {
     };
     Membership {
         cluster_id: cluster_id(),
-        incarnation: "sim".to_owned(),
+        incarnation: config.site.to_owned(),
         voters: (1..=CONTROLLERS.min(config.nodes)).map(voter).collect(),
         founder: own == 1,
         // A dedicated controller with a new disk.

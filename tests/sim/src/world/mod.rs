@@ -24,8 +24,9 @@ mod map;
 mod peer_port;
 mod peer_stream;
 mod process;
+mod site_link;
 
-pub use config::{CONTAINER, ClusterConfig};
+pub use config::{CONTAINER, ClusterConfig, FIRST_SITE};
 pub(crate) use config::{CONTROLLERS, KEYED_CONTAINER, LISTS_CONTAINER};
 pub(crate) use disks::DiskCopy;
 pub(crate) use index_builds::complete_indexes;
@@ -176,6 +177,7 @@ pub struct World {
     agreed: Mutex<Option<Arc<ClusterMap>>>,
     /// The data directories, with the few files that nodes keep outside their databases.
     folder: tempfile::TempDir,
+    site_link: OnceLock<site_link::SiteLink>,
     seed: u64,
 }
 
@@ -261,6 +263,7 @@ impl World {
             }),
             agreed: Mutex::new(map),
             folder: tempfile::tempdir().expect("the simulation may write to the folder for temporary files"),
+            site_link: OnceLock::new(),
             seed,
         });
         for at in 0..world.nodes.len() {
@@ -282,6 +285,9 @@ impl World {
             }
         };
         until_all_have(&|map| map.shards.is_formed() && map.generation >= self.generation_of_nodes()).await;
+        if self.config.site != FIRST_SITE {
+            return;
+        }
         let pause = || tokio::time::sleep(Duration::from_millis(100));
         for (name, shard_key_path) in containers() {
             let options = ContainerOptions { shard_key_path, indexes: indexes(), ..ContainerOptions::default() };

@@ -6,7 +6,7 @@ use super::control_plane::{ExpectsEqualReplicas, Linked, Scripted};
 use super::controllers::{ControlRole, SimReporter};
 use super::engine::SimEngine;
 use super::peer_port::{Caller, SimDialer};
-use super::{Running, World, client_port};
+use super::{Running, World, client_port, site_link};
 use phoenixmldb_controller::link::{follow_settings, tuning};
 use phoenixmldb_node::data_node::Internals;
 use phoenixmldb_node::transport::Peers;
@@ -141,6 +141,9 @@ impl World {
             on_fatal: Arc::new(move |fatal| on_fault(fatal.reason)),
         };
         let data_node = DataNode::start(config, self.environment(at, has_ended.subscribe()));
+        let world = Arc::downgrade(self);
+        data_node
+            .set_site_dialer(Box::new(move |address, _| Ok(site_link::channel(world.clone(), address.to_owned()))));
         let mut peer_services = RoutesBuilder::default();
         data_node.add_peer_services(&mut peer_services);
         let link_task = control.as_ref().map(|control| {

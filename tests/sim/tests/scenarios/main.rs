@@ -41,6 +41,7 @@ mod serializable;
 mod shard_keys;
 mod splits;
 mod stalls;
+mod standby;
 mod timeouts;
 mod transactions;
 mod unique_indexes;

@@ -18,7 +18,7 @@ const CI_SEEDS_MAX: u64 = 16;
 /// Seeds of each kind in a long run: as many as two slow cores finish in half an hour.
 const LONG_SEEDS: u64 = 80;
 
-fn setting(variable: &str, default: u64) -> u64 {
+pub(crate) fn setting(variable: &str, default: u64) -> u64 {
     std::env::var(variable).map_or(default, |value| value.parse().unwrap())
 }
 

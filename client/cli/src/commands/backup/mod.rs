@@ -81,7 +81,7 @@ struct What {
     /// Take an incremental backup of the changes since this full backup
     #[arg(long, value_name = "FILE")]
     since: Option<PathBuf>,
-    /// Back up from the surviving replicas after a permanent loss of quorum
+    /// Back up a standby, or the surviving replicas after a permanent loss of quorum
     #[arg(long, conflicts_with_all = ["at", "since"])]
     stale: bool,
     /// Replace an existing file once the new backup is complete, unless it is a backup of another cluster
@@ -221,6 +221,9 @@ impl Backup {
             Exit::Interrupted | Exit::Unhealthy | Exit::Timeout if what.via_nodes => error
                 .next("finished volumes are kept; to continue, repeat the command with --resume within five minutes"),
             Exit::Interrupted => error.next("the partial backup was removed; run the command again"),
+            Exit::Refused if !what.stale && error.why.contains("is a standby") => {
+                error.next("add --stale, or back up the primary")
+            }
             Exit::Unhealthy | Exit::Timeout if !what.stale => {
                 error.next("phoenixmldb-cluster status; if the other nodes are permanently lost, add --stale")
             }
