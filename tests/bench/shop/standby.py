@@ -100,7 +100,9 @@ def lag_and_cost(connect: Callable[[], Session], pids: list[int], follow: Follow
         settle(pids, 0.1)
         rate, followed_us = under_load(connect, pids, seconds, peak / 2, probe)
     figures = {"peak_per_s": peak, "per_s": rate, "lag_median_ms": statistics.median(lags), "lag_max_ms": max(lags)}
-    return {name: round(value) for name, value in (figures | {"alone_us": alone_us, "followed_us": followed_us}).items()}
+    return {
+        name: round(value) for name, value in (figures | {"alone_us": alone_us, "followed_us": followed_us}).items()
+    }
 
 
 def standby_view(cluster: Cluster) -> dict[str, Any]:
@@ -134,7 +136,10 @@ def lag(options: argparse.Namespace) -> dict[str, Any]:
         ours = lag_and_cost(connect, [east.nodes[0].pid], follow, options.seconds)
     with on_postgresql.start(1) as servers:
         follow_postgresql = functools.partial(on_postgresql.distant_standby, servers, ROUND_TRIP_MS)
-        return {"phoenixmldb": ours, "postgresql": lag_and_cost(servers.connect, servers.pids, follow_postgresql, options.seconds)}
+        return {
+            "phoenixmldb": ours,
+            "postgresql": lag_and_cost(servers.connect, servers.pids, follow_postgresql, options.seconds),
+        }
 
 
 class Counter(threading.Thread):
@@ -215,10 +220,10 @@ def copy(options: argparse.Namespace) -> dict[str, Any]:
             figures = {"first_copy_s": round(seconds, 1), "primary_mib": peak_mib(east), "standby_mib": peak_mib(west)}
         say(str(figures))
         east.cli("standby", "remove", "--yes")
-        folder = str(east.directory / "backup")
-        figures["backup_s"] = timed(east, "backup", "create", "--to", folder)
+        folder = str(east.directory / "backup.tar")
+        figures["backup_s"] = timed(east, "backup", "--to", folder)
         with cluster_of(1) as restored:
-            figures["restore_s"] = timed(restored, "restore", folder, "--yes")
+            figures["restore_s"] = timed(restored, "restore", "--from", folder, "--yes")
             check(restored)
         return figures
 

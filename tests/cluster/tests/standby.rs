@@ -21,7 +21,7 @@ struct Site {
 
 impl Site {
     async fn start(shards: u32) -> Self {
-        let servers = Servers::start(1, shards, &["--replication-factor", "1"]).await;
+        let servers = Servers::start(1, shards, &["--replicas", "1"]).await;
         let (address, ca) = (servers.endpoints().remove(0), servers.folder().join("local/tls/ca.crt"));
         Self { servers, address, ca: ca.display().to_string() }
     }
@@ -38,6 +38,11 @@ impl Site {
 
     fn follow(&self, primary: &Self, flags: &[&str]) -> Output {
         self.run(&[&["standby", "follow", &primary.address, "--primary-ca", &primary.ca], flags].concat())
+    }
+
+    async fn until_status(&self, text: &str) {
+        let has_text = || async { String::from_utf8_lossy(&self.run(&["standby", "status"]).stdout).contains(text) };
+        until(&format!("the status shows {text}"), has_text).await;
     }
 
     fn path(&self, name: &str) -> String {
@@ -132,6 +137,7 @@ async fn clients_follow_a_switchover_a_promotion_and_a_failback() {
     drop(ok(&west.follow(&east, &[])));
     until_answer(&west.servers.client, "count(collection('c'))", "3").await;
 
+    east.until_status("following").await;
     let endpoints = vec![west.address.clone(), east.address.clone()];
     let reports = east.path("reports");
     let alone = east.run(&["drill", "run", "site-failover", "--yes", "--reports", &reports]);
@@ -160,11 +166,7 @@ async fn clients_follow_a_switchover_a_promotion_and_a_failback() {
     assert_eq!(feed.next().await.unwrap().change.unwrap().name, "after");
 
     east.servers.cluster.start().unwrap();
-    until("the former primary is deposed", || async {
-        let status = east.run(&["standby", "status"]);
-        String::from_utf8_lossy(&status.stdout).contains("diverged")
-    })
-    .await;
+    east.until_status("diverged").await;
     assert_eq!(refusal(east.servers.client.put_document("c", "late", "<e/>").await).code, Code::Standby);
     assert_refused(&east.follow(&west, &[]), "--save-to");
     let saved = east.path("saved");
@@ -175,6 +177,7 @@ async fn clients_follow_a_switchover_a_promotion_and_a_failback() {
     );
     assert_eq!(files_with(saved.as_ref(), "divergent").len(), 1);
     until_answer(&east.servers.client, "count(collection('c')/d[v = 'common']) || count(collection('c'))", "35").await;
+    west.until_status("following").await;
     drop(ok(&east.run(&["standby", "switchover"])));
     both.put_document("c", "home", "<e/>").await.unwrap();
     assert_eq!(texts(&east.servers.client, "count(collection('c'))").await, ["6"]);
@@ -190,11 +193,9 @@ async fn a_standby_that_stays_away_is_given_up_and_starts_again() {
     until_answer(&west.servers.client, "count(collection('c'))", "0").await;
     west.servers.cluster.nodes[0].kill().unwrap();
     east.servers.client.put_document("c", "a", "<e/>").await.unwrap();
-    let says_so =
-        |site: &Site| String::from_utf8_lossy(&site.run(&["standby", "status"]).stdout).contains("--start-again");
-    until("the primary gives up", || async { says_so(&east) }).await;
+    east.until_status("--start-again").await;
     west.servers.cluster.start().unwrap();
-    until("the standby knows", || async { says_so(&west) }).await;
+    west.until_status("--start-again").await;
     drop(ok(&west.follow(&east, &["--start-again", "--yes"])));
     until_answer(&west.servers.client, "count(collection('c'))", "1").await;
 }

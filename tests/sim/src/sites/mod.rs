@@ -176,7 +176,10 @@ async fn promote(pair: &Pair, clients: workload::Clients) {
     .await;
     let at = pair.sites[standby].map().shards.losses.last().unwrap().intact_until;
     let expected = pair.contents(former, Consistency::Strong, Some(at.0)).await;
-    assert_eq!(pair.contents(standby, Consistency::Strong, None).await, expected, "after the promotion at {at:?}");
+    let mut found = pair.contents(standby, Consistency::Strong, None).await;
+    // A later purge has removed its document from the past of the former primary too.
+    found.retain(|key, _| expected.contains_key(key) || !key.1.starts_with(workload::PURGED));
+    assert_eq!(found, expected, "after the promotion at {at:?}");
     pair.cuts.fetch_sub(1, Ordering::Relaxed);
 }
 

@@ -17,6 +17,12 @@ const ACCOUNTS: u64 = 3;
 /// Longest pause of a client, in milliseconds.
 const PAUSE_MS_MAX: u64 = 400;
 
+/// Rare enough that some failbacks meet no purge.
+const PURGES_PER_MILLE: u64 = 60;
+
+/// What the names of purged documents begin with.
+pub(super) const PURGED: &str = "secret";
+
 async fn pause(dice: &mut Dice) {
     sleep(Duration::from_millis(dice.between(1, PAUSE_MS_MAX))).await;
 }
@@ -76,10 +82,17 @@ async fn transfer(pair: Arc<Pair>, mut dice: Dice, nth: u64, stop: Arc<AtomicBoo
     assert_eq!(counted.unwrap().text, format!("<n>{done}</n>"), "transfers were lost or repeated");
 }
 
-/// Puts and deletes documents.
+/// Puts, deletes and purges documents.
 async fn churn(pair: Arc<Pair>, mut dice: Dice, nth: u64, stop: Arc<AtomicBool>) {
     for sequence in (1..).take_while(|_| !stop.load(Ordering::Relaxed)) {
         let (name, is_deletion) = (format!("c{}", dice.between(0, 5)), dice.chance(300));
+        if dice.chance(PURGES_PER_MILLE) {
+            let name = format!("{PURGED}{nth}.{sequence}");
+            pair.put(KEYED_CONTAINER, &name, "<d key='secret'/>").await;
+            pause(&mut dice).await;
+            until("a deletion", || async { pair.api(pair.primary()).delete(KEYED_CONTAINER, &name, None).await }).await;
+            until("a purge", || async { pair.api(pair.primary()).purge_history(KEYED_CONTAINER, &name).await }).await;
+        }
         let write_id = Some(write_id(u128::from(200 + nth), sequence));
         let content = format!("<d><v>{nth}.{sequence}</v></d>");
         until("a change", || async {

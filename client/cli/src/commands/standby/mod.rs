@@ -33,7 +33,7 @@ const STATUS: &str = "phoenixmldb-cluster standby status";
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster standby status
-  phoenixmldb-cluster --endpoint west1:5432 standby follow east1:5432 --primary-ca east-ca.pem --key-file standby.key
+  phoenixmldb-cluster --endpoint west1:5432 standby follow east1:5432 --primary-ca east-ca.crt --key-file standby.key
   phoenixmldb-cluster standby switchover
   phoenixmldb-cluster --endpoint west1:5432 standby promote")]
 pub(crate) struct Standby {
