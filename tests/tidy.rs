@@ -197,6 +197,7 @@ const NATURAL_CIRCLES: &[(&str, &[&str], &str)] = &[
         &["compile", "eval", "functions", "xslt"],
         "built-in functions call the evaluator, which calls them by the table that the compiler reads",
     ),
+    ("dataplane/shard", &["command", "standby/command"], "a standby's command can carry any other command"),
     ("raft", &["groups", "heartbeat"], "the groups of a node start the thread that sends their heartbeats"),
 ];
 

@@ -47,7 +47,7 @@
 //! | `connection` | the connection to one address, and the check of who answers there |
 //! | `discovery` | learning the other nodes |
 //! | `incarnation` | the header that restricts requests to the seeds' cluster |
-//! | `sites`, `standby` | finding the primary of two clusters, and changing their roles |
+//! | `kinship`, `sites`, `standby` | finding the primary of two clusters, and changing their roles |
 //! | `deletions` | undeletes and purges |
 //! | `multiplex` | the stream that small calls share |
 //! | `leader_cache` | the cache of shard leaders |
@@ -84,6 +84,7 @@ mod fallback;
 mod history;
 mod incarnation;
 pub mod indexes;
+mod kinship;
 mod leader_cache;
 mod limits;
 pub mod load;

@@ -9,8 +9,8 @@
 
 use crate::connection::{Check, Connection, Settings, Verdict};
 use crate::incarnation::Incarnation;
+use crate::kinship::{Kinship, site_of};
 use crate::options::{ClusterClientOptions, LoadBalancing};
-use crate::sites::{Kinship, site_of};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;

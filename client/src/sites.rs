@@ -1,11 +1,11 @@
 //! Finds the primary when the seeds name both a cluster and its standby.
 
 use crate::connection::Connection;
+use crate::kinship::{Kinship, kinship, site_of};
 use crate::leader_cache::topology;
 use crate::pool::Pool;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use phoenixmldb_proto::admin::{Topology, TopologySite};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -14,30 +14,6 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
 /// Shortest time between two searches, so that a client that only knows a standby does not flood it.
 const SEARCH_PAUSE: Duration = Duration::from_millis(100);
-
-/// What the cluster behind a seed is to the client's own.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Kinship {
-    Unrelated,
-    /// Its standby, or a primary that it has replaced.
-    Follower,
-    Primary,
-}
-
-pub(crate) fn site_of(topology: &Topology) -> TopologySite {
-    let alone = || TopologySite { lineage: topology.incarnation.clone(), ..TopologySite::default() };
-    topology.site.clone().unwrap_or_else(alone)
-}
-
-fn kinship(own: &TopologySite, other: &TopologySite) -> Kinship {
-    if other.lineage != own.lineage {
-        Kinship::Unrelated
-    } else if !other.standby && (other.takeovers > own.takeovers || own.standby && other.takeovers == own.takeovers) {
-        Kinship::Primary
-    } else {
-        Kinship::Follower
-    }
-}
 
 impl Pool {
     /// Asks a seed for its cluster, whichever that is, and turns to it if it is the primary. `None`: it has not answered.
@@ -67,30 +43,5 @@ impl Pool {
         while !has_left() && answers.next().await.is_some() {}
         *searched_at = Some(Instant::now());
         has_left()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_client_turns_only_to_the_latest_primary_of_its_lineage() {
-        let site = |lineage: &str, standby, takeovers| TopologySite {
-            lineage: lineage.to_owned(),
-            standby,
-            takeovers,
-            promoted_ms: 0,
-        };
-        for (own, other, expected) in [
-            (site("a", true, 0), site("a", false, 0), Kinship::Primary),
-            (site("a", false, 0), site("a", false, 1), Kinship::Primary),
-            (site("a", false, 0), site("a", true, 0), Kinship::Follower),
-            (site("a", false, 1), site("a", false, 0), Kinship::Follower),
-            (site("a", true, 2), site("a", false, 1), Kinship::Follower),
-            (site("a", true, 0), site("b", false, 1), Kinship::Unrelated),
-        ] {
-            assert_eq!(kinship(&own, &other), expected, "{own:?} and {other:?}");
-        }
     }
 }

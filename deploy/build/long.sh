@@ -1,6 +1,6 @@
 # The parts of `./check --long`, each of which takes at most 30 minutes on two cores. ./check sources this file.
 
-long_parts=(simulation lasting crates queries storage faults upgrades system builds)
+long_parts=(simulation sites lasting crates queries storage faults upgrades system builds)
 
 # The modules of cluster tests in each part. `system` has all others.
 declare -A long_modules=(
@@ -32,6 +32,7 @@ check_long() {
         say seeds "from $PHOENIXMLDB_SEED; set PHOENIXMLDB_SEED to repeat them"
         long_tests 'binary(=scenarios) & test(/^seeds::/)'
         ;;
+    sites) long_tests 'binary(=scenarios) & test(/^standby::/)' ;;
     lasting) long_tests 'binary(=scenarios) & test(/^(lasting_faults|rebalance|scaling)::/)' ;;
     crates) long_tests 'not package(/^phoenixmldb-(cluster-tests|sim)$/)' ;;
     queries | storage | faults) long_tests "$(cluster_modules "${long_modules[$1]}")" ;;

@@ -47,6 +47,7 @@ async fn recording(calls: Calls, row: &Row) -> String {
     cluster.nodes.iter_mut().for_each(|node| node.client_address.clone_from(&address));
     // The one that the document service has, too.
     cluster.containers = vec![ContainerView { name: "orders".into(), id: 3, ..ContainerView::default() }];
+    cluster.standby = (row.name == "standby").then(Default::default);
     // Only a backup needs answers from this service to get to its other calls.
     let access = (row.name == "backup").then(|| AccessServiceServer::new(Cluster(cluster.clone(), Vec::new(), &[])));
     let services = Server::builder()
@@ -74,6 +75,7 @@ fn prepare(folder: &Path) {
         ("password.txt", "correct horse battery"),
         ("old.txt", "correct horse"),
         ("key.txt", "pxk_a_b"),
+        ("token.txt", "a.b.c"),
         ("orders/o1.xml", "<order/>"),
         ("user.json", "{}"),
         // Enough records for a batch, however fast the first ones are sent.

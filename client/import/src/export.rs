@@ -29,7 +29,7 @@ pub struct Export {
     /// The timestamp to read at, instead of the present.
     pub at: Option<u64>,
     /// Export only documents with a later version than this.
-    pub since: u64,
+    pub since: Option<u64>,
 }
 
 /// The result of an export.
@@ -148,7 +148,7 @@ async fn fetch_all(
     client: &Client,
     container: &str,
     mut options: ListOptions,
-    since: u64,
+    since: Option<u64>,
     writer: mpsc::Sender<Vec<Fetched>>,
 ) -> Result<ReadInfo, JobError> {
     let mut first_read = None;
@@ -162,7 +162,7 @@ async fn fetch_all(
         let mut batches: VecDeque<_> = page
             .documents
             .into_iter()
-            .filter(|info| info.version > since)
+            .filter(|info| Some(info.version) > since)
             .filter_map(|info| {
                 let bytes = info.bytes;
                 open.push(info, bytes)

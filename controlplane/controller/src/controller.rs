@@ -66,7 +66,7 @@ pub struct Controller {
     pub(crate) shared_view: tokio::sync::Mutex<Option<SharedView>>,
     pub(crate) failed_moves: Mutex<FailedMoves>,
     pub(crate) stalls: Mutex<Stalls>,
-    pub(crate) standby_contact: Mutex<Option<crate::standby::Contact>>,
+    pub(crate) standby_contact: Mutex<Option<crate::standby_view::Contact>>,
     pub(crate) postponed: Mutex<PostponedRebuilds>,
     /// Locked before `heartbeats` where both are needed.
     pub(crate) absentees: Mutex<Absentees>,

@@ -52,6 +52,7 @@
 //! | `postponed` | postpones the re-replication of a lost disk while `restore-node` stages a backup on the replacement |
 //! | `restores` | reports restores that are running or were interrupted |
 //! | `secure_defaults` | the control leader protects a cluster without an operator, before a new one places its shards, and when an upgrade is finalized |
+//! | `standby`, `standby_view` | answers the other site, protects a primary from its standby, and reports on both |
 //! | `shared_view` | the view of the cluster that all nodes fetch in the background, built once for all of them |
 //!
 //! The simulation runs all of it. Only the [`peers::Dialer`], the [`state_file::StateFile`], the [`link::Reporter`] and the

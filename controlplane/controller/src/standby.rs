@@ -3,21 +3,13 @@
 
 use crate::controller::{Controller, refused};
 use crate::limits::{CHECKPOINT_ATTEMPTS_MAX, FENCE_MS_MAX, HOLD_HARMLESS_MS, HOLD_RENEWAL_MS, SWITCHOVER_MS_MAX};
+use crate::standby_view::Contact;
 use crate::time_span::span;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_state::{ClusterState, Command};
 use phoenixmldb_types::generation::COMPLETE_UPGRADE;
 use phoenixmldb_types::site_calls::{Checkpoint, PeerCall, PeerRequest, SiteChange};
 use phoenixmldb_types::{Code, Feature, GroupId, ShardId, Timestamp};
-use std::time::Duration;
-
-/// The last poll of the standby.
-#[derive(Clone, Copy)]
-pub(crate) struct Contact {
-    pub(crate) safe_time: Option<Timestamp>,
-    /// On the monotonic clock.
-    pub(crate) at: Duration,
-}
 
 impl Controller {
     pub(crate) async fn change_site(&self, era: u64, change: SiteChange) -> Result<(), PublicError> {

@@ -2,13 +2,20 @@
 
 use crate::limits::STANDBY_LAG_MS_MAX;
 use crate::problems::problem;
-use crate::standby::Contact;
 use crate::time_span::span;
 use phoenixmldb_proto::admin::{Problem, StandbyView};
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::Timestamp;
 use phoenixmldb_types::site::{Phase, Remote, START_AGAIN};
 use std::time::Duration;
+
+/// The last poll of the standby.
+#[derive(Clone, Copy)]
+pub(crate) struct Contact {
+    pub(crate) safe_time: Option<Timestamp>,
+    /// On the monotonic clock.
+    pub(crate) at: Duration,
+}
 
 /// `None` for a cluster that neither has a standby nor is one. `now` is on the monotonic clock.
 pub(crate) fn view(state: &ClusterState, contact: Option<Contact>, now: Duration, wall_ms: u64) -> Option<StandbyView> {

@@ -31,7 +31,7 @@
 //! | [`renames`] | commands that rename containers and release their previous names |
 //! | `deletions` | commands that delete, undelete and purge containers |
 //! | `recovery` | the state from which a control group restarts after losing its quorum |
-//! | `primary`, `standby` | commands about replication to another cluster, on either side |
+//! | `primary`, `standby`, `era` | commands about replication to another cluster, on either side |
 //! | `restores` | commands that mark the containers of an unfinished restore |
 //! | `access`, `access_change` | commands about users, roles and keys |
 //! | `balancing_mode` | whether that happens |
@@ -62,6 +62,7 @@ pub mod command;
 mod controllers;
 mod deletions;
 mod encoding;
+mod era;
 mod index_list;
 mod indexes;
 mod labels;

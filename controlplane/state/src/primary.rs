@@ -1,9 +1,9 @@
 //! The commands of a primary about its standby: what it retains, and how it gives up its role.
 
 use crate::cluster::ClusterState;
+use crate::era::{begin_era, kept_containers};
 use crate::node_state::Level;
 use crate::refusal::Refusal;
-use crate::standby::{begin_era, kept_containers};
 use phoenixmldb_types::site::{
     Fence, Hold, Origin, Phase, RETAIN_MS, RETAIN_MS_DEFAULT, Remote, START_AGAIN, Standby, Successor, Takeover,
 };

@@ -1,17 +1,17 @@
 //! The commands of a standby: it follows a primary, adopts its definitions, and takes over.
 
+use crate::AccessChange;
 use crate::cluster::{ClusterState, shorten};
 use crate::command::Command;
+use crate::era::{begin_era, kept_containers, stored};
 use crate::limits::RECOVERY_LEAP_MIN;
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::primary::{self, refuse};
 use crate::refusal::Refusal;
-use crate::{AccessChange, splitting};
 use phoenixmldb_types::site::{Hold, Origin, Phase, Standby, Takeover};
 use phoenixmldb_types::site_calls::{Checkpoint, Definitions, Follow, SiteChange};
-use phoenixmldb_types::{Access, ContainerId, Deletions, HashRange, MapContainer, Timestamp};
-use std::collections::BTreeMap;
+use phoenixmldb_types::{Access, Deletions, HashRange, Timestamp};
 use std::sync::Arc;
 
 impl Command {
@@ -80,26 +80,6 @@ pub(crate) fn change(state: &mut ClusterState, era: u64, change: &SiteChange, no
 
 fn following(state: &mut ClusterState) -> Option<&mut Standby> {
     state.site.standby.as_mut().filter(|standby| standby.phase == Phase::Following)
-}
-
-fn stored(state: &ClusterState) -> impl Iterator<Item = &MapContainer> {
-    state.containers.values().chain(state.deleted.containers.iter().map(|deleted| &deleted.container))
-}
-
-/// All stored containers, for an [`Origin`].
-pub(crate) fn kept_containers(state: &ClusterState) -> BTreeMap<ContainerId, u64> {
-    stored(state).map(|one| (one.id, one.index_changes.version)).collect()
-}
-
-/// Has the shards start over from the origin of a standby.
-pub(crate) fn begin_era(state: &mut ClusterState, standby: Standby, now_ms: u64) {
-    // The children of a split would keep versions that their parent removes.
-    state.splitting.request = None;
-    splitting::cancel(state, None, false, "the role of the cluster has changed", now_ms);
-    state.version += 1;
-    state.site.era += 1;
-    (state.site.hold, state.site.fence) = (None, None);
-    state.site.standby = Some(Standby { since_version: state.version, since_ms: now_ms, ..standby });
 }
 
 fn follow(state: &mut ClusterState, arguments: &Follow, now_ms: u64) -> Result<(), Refusal> {

@@ -30,6 +30,7 @@
 //! | `migrations.rs` | finds the documents that the first releases stored under a name that is not in Unicode normal form C |
 //! | `snapshot_pins.rs` | keeps the versions of a snapshot for as long as a backup reads it |
 //! | `snapshots.rs` | rejects reads at a timestamp whose answer would differ from what a reader saw at that time |
+//! | `standby.rs` | what differs on a standby cluster, and the calls to its shards |
 //! | `value_directories/` | maintains the value directories of global and unique indexes |
 //!
 //! One exception: `coordinator.rs` holds the table of open transactions, `transactions/table.rs`, which does not know the

@@ -30,6 +30,7 @@
 //! | [`timestamps`] | asks the oracle, with one request for all waiting callers |
 //! | [`oracle_search`] | finds a way to the leader of the oracle |
 //! | [`metrics`] | counters, the metrics page, and the load that heartbeats carry |
+//! | `standby` | copies another cluster, and hands the role of the primary over |
 //! | `error` | turns the error of one layer into that of the next |
 //! | [`limits`], `memory` | bounds with their reasons; how memory is divided |
 //!

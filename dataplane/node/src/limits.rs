@@ -629,7 +629,7 @@ pub const BLOCK_CACHE_KEPT_BYTES_MIN: u64 = 64 << 20;
 
 /// Time from one round of a standby to the next, in milliseconds. Its lag is between one round trip and this much more, and each
 /// round costs the primary a read on every shard.
-pub const STANDBY_ROUND_MS: u64 = 500;
+pub const STANDBY_ROUND_MS: u64 = 1_000;
 
 /// Shards that pull at the same time, in shards: each holds two pages in memory, on both sites.
 pub const STANDBY_FAN_OUT_MAX: usize = 32;

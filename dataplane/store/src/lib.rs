@@ -41,6 +41,7 @@
 //! | [`kv`], [`memory`] | what the store needs of a database; one in memory for tests |
 //! | [`cursor`] | reads neighboring keys through one iterator |
 //! | [`resident`] | what nearly every request and log entry reads, in memory |
+//! | [`revert`] | removes the versions above a timestamp |
 //! | [`limits`] | bounds |
 //!
 //! This crate is pure: no clock, no randomness, and no I/O except through the traits in [`kv`]. It knows neither Raft

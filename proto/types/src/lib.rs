@@ -43,6 +43,7 @@ pub mod intent;
 pub mod key_path;
 pub mod label;
 pub mod limits;
+mod map_container;
 pub mod media_type;
 pub mod metadata;
 pub mod migrations;
@@ -73,9 +74,7 @@ pub mod xquery_module;
 pub use phoenixmldb_macros::boxed;
 
 pub use access::Access;
-pub use cluster_map::{
-    ClusterMap, ContainerOptions, DeletedContainer, Deletions, MapContainer, MapNode, Settings, UnfinishedRestore,
-};
+pub use cluster_map::{ClusterMap, DeletedContainer, Deletions, MapNode, Settings, UnfinishedRestore};
 pub use code::{Code, ROCKSDB_CORRUPTION, Retry};
 pub use connection::{Connection, Identity, NEWCOMER, is_near};
 pub use control_request::{ContainerChange, ContainerRequest, ControlRequest, ControlResponse};
@@ -91,6 +90,7 @@ pub use index_path::IndexPath;
 pub use index_prefixes::with_prefixes;
 pub use key_path::{KeyName, KeyPathError, KeyStep, ShardKeyPath};
 pub use label::{Actor, Author, Departed, Label, Labels, Visibility};
+pub use map_container::{ContainerOptions, MapContainer};
 pub use media_type::MediaType;
 pub use metadata::Metadata;
 pub use name::{ContainerName, DocumentName, NameError};

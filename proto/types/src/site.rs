@@ -10,7 +10,7 @@
 //! Every change that the shards have to follow begins a new *era*. `docs/decisions/standby.md` has the reasons.
 
 use crate::access::Hidden;
-use crate::{ClusterMap, ContainerId, HashRange, MapContainer, Timestamp};
+use crate::{ContainerId, HashRange, MapContainer, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -234,27 +234,6 @@ impl Site {
     #[must_use]
     pub const fn is_writable(&self) -> bool {
         self.standby.is_none() && self.fence.is_none()
-    }
-}
-
-impl ClusterMap {
-    /// Identifies the history of versions, which a standby shares with its primary. Cursors and tokens are valid within it.
-    #[must_use]
-    pub fn lineage(&self) -> &str {
-        self.site.lineage.as_ref().unwrap_or(&self.incarnation)
-    }
-
-    /// This cluster as the other site sees it.
-    #[must_use]
-    pub fn as_remote(&self) -> Remote {
-        let addresses = self.nodes.iter().filter(|node| node.data).map(|node| node.client_address.clone());
-        Remote {
-            cluster_id: self.cluster_id.to_string(),
-            incarnation: self.incarnation.clone(),
-            advertised: addresses.take(REMOTE_ADDRESSES_MAX).collect(),
-            authorities: self.security.node_authorities.clone(),
-            ..Remote::default()
-        }
     }
 }
 

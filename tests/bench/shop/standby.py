@@ -28,6 +28,7 @@ from system import Session
 
 ROUND_TRIP_MS = 50
 WRITERS = 4
+ROUNDS = 4
 NAMES = 20_000
 COUNTERS = 8
 LOAD_DOCUMENTS = 20_000
@@ -82,27 +83,28 @@ def lag_and_cost(connect: Callable[[], Session], pids: list[int], follow: Follow
     primary.load("orders", {order_name(number): order(number, 100) for number in range(NAMES)})
     primary.put("mark", {"revision": 0})
     idle = functools.partial(time.sleep, 0.1)
-    peak, _ = under_load(connect, pids, seconds / 2, None, idle)
-    settle(pids, 0.1)
-    _, alone_us = under_load(connect, pids, seconds, peak / 2, idle)
-    with follow() as connect_standby:
-        standby = connect_standby()
+    peak, _ = under_load(connect, pids, seconds / ROUNDS, None, idle)
 
-        def probe() -> None:
-            """The time from the acknowledgement of a write until the standby returns it."""
-            time.sleep(random.uniform(0, 0.5))
-            primary.put("mark", {"revision": len(lags) + 1})
-            begun = time.monotonic()
-            while standby.get("mark")["revision"] <= len(lags):
-                time.sleep(0.01)
-            lags.append(1000 * (time.monotonic() - begun))
+    def probe(standby: Session) -> None:
+        """The time from the acknowledgement of a write until the standby returns it."""
+        time.sleep(random.uniform(0, 1))
+        primary.put("mark", {"revision": len(lags) + 1})
+        begun = time.monotonic()
+        while standby.get("mark")["revision"] <= len(lags):
+            time.sleep(0.01)
+        lags.append(1000 * (time.monotonic() - begun))
 
+    # The two take turns, because the speed of the machine drifts by more than they differ.
+    alone_us, followed_us = [], []
+    for _ in range(ROUNDS):
         settle(pids, 0.1)
-        rate, followed_us = under_load(connect, pids, seconds, peak / 2, probe)
-    figures = {"peak_per_s": peak, "per_s": rate, "lag_median_ms": statistics.median(lags), "lag_max_ms": max(lags)}
-    return {
-        name: round(value) for name, value in (figures | {"alone_us": alone_us, "followed_us": followed_us}).items()
-    }
+        alone_us.append(round(under_load(connect, pids, seconds / ROUNDS, peak / 2, idle)[1]))
+        with follow() as connect_standby:
+            probing = functools.partial(probe, connect_standby())
+            settle(pids, 0.1)
+            followed_us.append(round(under_load(connect, pids, seconds / ROUNDS, peak / 2, probing)[1]))
+    figures = {"per_s": peak / 2, "lag_median_ms": statistics.median(lags), "lag_max_ms": max(lags)}
+    return {name: round(value) for name, value in figures.items()} | {"alone_us": alone_us, "followed_us": followed_us}
 
 
 def standby_view(cluster: Cluster) -> dict[str, Any]:
@@ -131,6 +133,7 @@ def lag(options: argparse.Namespace) -> dict[str, Any]:
         def follow() -> Iterator[Callable[[], Session]]:
             with cluster_of(1) as west, following(east, west):
                 yield functools.partial(PhoenixmlDbSession, west.endpoints)
+            east.cli("standby", "remove", "--yes")
 
         connect = functools.partial(PhoenixmlDbSession, east.endpoints)
         ours = lag_and_cost(connect, [east.nodes[0].pid], follow, options.seconds)

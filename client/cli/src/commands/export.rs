@@ -50,7 +50,7 @@ impl Command for Export {
             prefix: self.prefix,
             stale: self.consistency == Reads::Stale,
             at: self.at,
-            since: 0,
+            since: None,
         };
         let Exported { documents, bytes, refused, read } = export.run(&out, &client).await?;
         let timestamp = read.read_timestamp.to_string();

@@ -122,7 +122,8 @@ fn anonymous_abilities(state: &ClusterState) -> Vec<bool> {
     for by in callers.into_iter().chain([unlisted("127.0.0.1"), through("10.0.0.2", "203.0.113.9")]) {
         let is_served = !access.requires_login && standing(access, &by, is_member) != Standing::Stranger;
         // Once the last user is gone, somebody must be able to add the first one again, and can then replicate anyway.
-        let permissions = Permission::ALL.into_iter().filter(|it| ![Permission::Admin, Permission::Replicate].contains(it));
+        let permissions =
+            Permission::ALL.into_iter().filter(|it| ![Permission::Admin, Permission::Replicate].contains(it));
         abilities.extend(permissions.map(|permission| is_served && rights.has(Permissions::of(&[permission]))));
     }
     abilities.extend([!state.security.needs_join_token(), state.security.level < SecurityLevel::Peers]);

@@ -6,6 +6,7 @@
 //!                         a leader of the standby ─► ExportVersions ─► a leader of the primary ─► page ─► the standby's log
 //! ```
 
+mod calls;
 pub(crate) mod driver;
 mod export;
 pub(crate) mod follow;
@@ -13,6 +14,7 @@ mod mirror;
 mod pull;
 pub(crate) mod remote;
 mod round;
+mod step;
 
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::standby::StandbyCommand;

@@ -1,6 +1,6 @@
 //! The rounds of a standby. Each takes all shards to one checkpoint of the primary, which then becomes the safe time.
 
-use super::driver::{Result, Step};
+use super::step::{Result, Step};
 use crate::limits::{SWITCHOVER_POLL_MS, SWITCHOVER_ROUND_MS_MAX, TROUBLE_INTERVAL_MS};
 use phoenixmldb_coordinator::CoordinatorError;
 use phoenixmldb_shard::standby::{Pull, Report, StandbyCommand};

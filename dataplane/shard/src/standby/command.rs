@@ -1,7 +1,7 @@
 //! The commands of replication between clusters, and their encoding.
 
 use super::export::ExportRequest;
-use super::page::{Floors, Page, Pass, read_containers, write_containers};
+use super::page::{Floors, Page, Pass, Pull, read_containers, write_containers};
 use super::role::{Duty, Progress, Role};
 use crate::command::ShardCommand;
 use crate::encoding::read_list;
@@ -13,7 +13,6 @@ use phoenixmldb_store::keyspace::MetaTag;
 use phoenixmldb_store::{KvError, Snapshot};
 use phoenixmldb_types::site::Origin;
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
-use std::collections::BTreeSet;
 
 /// Each belongs to an era. One that does not fit the role of the shard changes nothing, so any may be repeated or arrive late.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,15 +34,6 @@ pub enum StandbyCommand {
     Pull(Pull),
     /// The standby's request to a leader of the primary. It needs no log entry.
     Export(ExportRequest),
-}
-
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Pull {
-    pub until: Timestamp,
-    pub containers: BTreeSet<ContainerId>,
-    pub with_sessions: bool,
-    /// The version of the cluster map that expects these containers.
-    pub map_version: u64,
 }
 
 /// A leader's answer to the driver of the replication.

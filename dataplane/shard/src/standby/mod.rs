@@ -16,8 +16,8 @@ mod page;
 mod role;
 mod steps;
 
-pub use command::{Pull, Report, StandbyCommand};
+pub use command::{Report, StandbyCommand};
 pub use export::{Export, ExportRequest, Tombstone, purged, tombstones};
-pub use page::{Floors, Page, Pass, PassKind, Purged};
+pub use page::{Floors, Page, Pass, PassKind, Pull, Purged};
 pub use role::{Duty, Progress, Role};
 pub(crate) use steps::{apply, refuses};

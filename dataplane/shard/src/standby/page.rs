@@ -10,6 +10,15 @@ use phoenixmldb_store::{KvError, Snapshot};
 use phoenixmldb_types::{ContainerId, DocumentName, SessionId, ShardId, Timestamp};
 use std::collections::BTreeSet;
 
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Pull {
+    pub until: Timestamp,
+    pub containers: BTreeSet<ContainerId>,
+    pub with_sessions: bool,
+    /// The version of the cluster map that expects these containers.
+    pub map_version: u64,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PassKind {
     /// The new versions of containers that the standby has.
@@ -24,7 +33,7 @@ pub enum PassKind {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Pass {
     pub kind: PassKind,
-    /// With their directories.
+    /// Includes the directories of those containers, which are stored beside them.
     pub containers: BTreeSet<ContainerId>,
     pub after: Timestamp,
     pub until: Timestamp,
@@ -77,7 +86,6 @@ pub struct Page {
     pub next: Option<Cursor>,
     /// The partial version of the request's cursor no longer exists.
     pub(super) drops_partial: bool,
-    /// As in [`Progress`](super::Progress).
     pub(super) exact_from: Timestamp,
     /// On the first and the last page of [`PassKind::Whole`].
     pub(super) floors: Option<Floors>,

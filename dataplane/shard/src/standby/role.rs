@@ -1,6 +1,6 @@
 //! What a shard stores about its role, and about its copy.
 
-use super::page::{Pass, PassKind, read_containers, write_containers};
+use super::page::{Pass, PassKind, Pull, read_containers, write_containers};
 use crate::encoding::{read_option, write_option};
 use crate::erasure::Erasure;
 use crate::meta::timestamp;
@@ -15,7 +15,6 @@ use std::collections::BTreeSet;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Duty {
-    /// It accepts writes.
     #[default]
     Open = 0,
     /// It finishes its transactions, and serves only stale reads.
@@ -99,7 +98,6 @@ pub struct Progress {
     pub mirrored: Timestamp,
     /// While it reverts: the key, without the shard, at which that continues.
     pub(super) revert_from: Vec<u8>,
-    /// As in [`Origin`](phoenixmldb_types::site::Origin).
     pub(super) may_discard: bool,
 }
 
@@ -134,7 +132,7 @@ impl Progress {
     }
 
     /// The pass that brings the shard closer to what `pull` asks for; `None` if it is there.
-    pub fn next_pass(&self, view: &dyn Snapshot, shard: ShardId, pull: &super::Pull) -> Result<Option<Pass>, KvError> {
+    pub fn next_pass(&self, view: &dyn Snapshot, shard: ShardId, pull: &Pull) -> Result<Option<Pass>, KvError> {
         let position = timestamp(view, shard, MetaTag::Resolved)?;
         let pass = |kind, containers, after, until| Pass { kind, containers, after, until, cursor: Default::default() };
         let (known, new) = pull.containers.iter().partition::<BTreeSet<_>, _>(|id| self.copied.contains(id));

@@ -219,6 +219,11 @@ async fn check_end(pair: &Pair) {
             until("an index query", || async { pair.api(site).query_as(query, Consistency::Stale).await }).await;
         assert_eq!(found[0].text, "1 0", "the index of site {site}");
         check_postings(world).unwrap();
-        replicas::check(world).await.unwrap();
+        let mut placed = world.map().shards.shards.clone();
+        while let Err(how) = replicas::check(world).await {
+            // After a split, a site with a spare node moves replicas, and the one that was asked may have left.
+            let before = std::mem::replace(&mut placed, world.map().shards.shards.clone());
+            assert_ne!(placed, before, "{how}");
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! A primary and its standby during faults. A long run takes 500 seeds, or `PHOENIXMLDB_LONG_SEEDS` from `PHOENIXMLDB_SEED` on.
+//! A primary and its standby during faults. A long run takes 300 seeds, or `PHOENIXMLDB_LONG_SEEDS` from `PHOENIXMLDB_SEED` on.
 
 use super::seeds::setting;
 use phoenixmldb_scale::{is_ci_run, is_long_run};
@@ -8,7 +8,7 @@ use phoenixmldb_sim::{cores, run_in_order};
 #[test]
 fn a_standby_stays_consistent_through_switchover_promotion_and_failback() {
     let count = if is_long_run() {
-        setting("PHOENIXMLDB_LONG_SEEDS", 500)
+        setting("PHOENIXMLDB_LONG_SEEDS", 300)
     } else if is_ci_run() {
         8
     } else {

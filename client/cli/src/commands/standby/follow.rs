@@ -19,6 +19,11 @@ use std::time::Duration;
 /// The cluster must be empty, or a former primary of the other one. Its users and roles are replaced by those of the primary. On a
 /// standby, the command changes how the primary is reached.
 #[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  phoenixmldb-cluster standby follow east1:5432,east2:5432 --key-file key.txt
+  phoenixmldb-cluster --endpoint west1:5432 standby follow east1:5432 --primary-ca east-ca.crt --retain 3d
+  phoenixmldb-cluster --endpoint east1:5432 standby follow west1:5432 --primary-ca west-ca.crt --save-to lost")]
 pub(super) struct Follow {
     /// Client addresses of the primary, as host:port, separated by commas
     #[arg(value_name = "PRIMARY", required = true, value_delimiter = ',')]

@@ -45,16 +45,32 @@ pub(crate) struct Standby {
 enum Action {
     Follow(follow::Follow),
     /// Show the role of this cluster, and how far the standby is behind
+    #[command(after_help = "\
+Examples:
+  phoenixmldb-cluster standby status
+  phoenixmldb-cluster standby status --json")]
     Status,
     /// Swap the roles of the primary and its standby without loss; either cluster accepts the command
+    #[command(after_help = "\
+Examples:
+  phoenixmldb-cluster standby switchover
+  phoenixmldb-cluster --endpoint east1:5432 standby switchover")]
     Switchover,
     /// Make this standby the primary after the primary is lost, giving up the commits that have not arrived
+    #[command(after_help = "\
+Examples:
+  phoenixmldb-cluster --endpoint west1:5432 standby promote
+  phoenixmldb-cluster standby promote --accept-data-loss")]
     Promote {
         /// Do not ask before giving up those commits
         #[arg(long)]
         accept_data_loss: bool,
     },
     /// Make this primary give up its standby, and retain nothing more for it
+    #[command(after_help = "\
+Examples:
+  phoenixmldb-cluster standby remove
+  phoenixmldb-cluster standby remove --yes")]
     Remove,
 }
 
@@ -114,7 +130,6 @@ async fn wait_for(
     }
 }
 
-/// `2027-01-10T12:00:00.25Z (timestamp 117…)`
 fn moment(timestamp: u64) -> String {
     let time = i64::try_from(Timestamp(timestamp).ms()).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     format!("{} (timestamp {timestamp})", time.unwrap_or_default())

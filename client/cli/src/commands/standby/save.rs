@@ -35,7 +35,7 @@ pub(super) async fn divergent_writes(
             prefix: String::new(),
             stale: true,
             at: None,
-            since: common,
+            since: Some(common),
         };
         let exported = export.run(out, client).await?;
         if let Some(refusal) = exported.refused.first() {
