@@ -142,6 +142,8 @@ async fn clients_follow_a_switchover_a_promotion_and_a_failback() {
     let reports = east.path("reports");
     let alone = east.run(&["drill", "run", "site-failover", "--yes", "--reports", &reports]);
     assert!(String::from_utf8_lossy(&alone.stdout).contains("needs an --endpoint of the standby"), "{alone:?}");
+    let has_one_container = || async { west.servers.client.list_containers(false).await.unwrap().len() == 1 };
+    until("the container of that drill has left the standby", has_one_container).await;
     let drill = tokio::task::block_in_place(|| {
         cli(&endpoints, &["drill", "run", "site-failover", "--yes", "--reports", &reports])
     });

@@ -45,7 +45,7 @@ impl Replicas {
         }
         match request {
             ExportRequest::Page(_, pass) => {
-                Ok(self.export_page(shard, Some(range).filter(|_| own != Some(range)), pass).await?.to_bytes())
+                Ok(self.export_page(shard, (own != Some(range)).then_some(range), pass).await?.to_bytes())
             }
             ExportRequest::Purged(_, tombstones) => {
                 let guard = self.state_changes(shard).guard();
